@@ -1,7 +1,7 @@
 //! Interrupts alarms after administrative changes, such as a standby, a discharge or new limits. The condition is no
 //! longer evaluated, but an alarm that still needs a response is latched instead of closed.
 
-use std::{cmp::Reverse, collections::BTreeSet, ops::RangeInclusive};
+use std::{cmp::Reverse, ops::RangeInclusive};
 
 use protocol::{
     id::{DeviceId, PatientId},
@@ -63,22 +63,31 @@ impl Alarms {
     }
 
     /// Reopens closed alarms that came from another person, because staff responded at the wrong bed. To avoid a flood,
-    /// only the latest of each condition's most urgent alarms calls, unless one of that condition already has.
-    pub fn reopen_for_wearer(&mut self, mut closed: Vec<Alarm>, by: &str, now: Now) {
-        let is_reported = |alarm: &&Alarm| alarm.latch == Some(Latch::WrongPatient);
+    /// an alarm stays closed if one of the same device and condition, and at least as urgent, calls for the wearer or
+    /// has been accepted since the readings were `marked`.
+    pub fn reopen_for_wearer(&mut self, mut closed: Vec<Alarm>, marked: UnixMillis, by: &str, now: Now) {
         let open = |alarm: &Alarm| self.active.values().find(|open| open.number == alarm.number);
-        let reported = closed.iter().map(|alarm| open(alarm).unwrap_or(alarm)).filter(is_reported);
-        let mut reported: BTreeSet<_> = reported.map(|alarm| alarm.condition).collect();
+        let is_reported = |alarm: &&Alarm| {
+            alarm.latch == Some(Latch::WrongPatient) && alarm.call.accepted().is_none_or(|at| at >= marked)
+        };
+        let kind = |alarm: &Alarm| ((alarm.device, alarm.condition), alarm.priority);
+        let mut reported: Vec<_> =
+            closed.iter().map(|alarm| open(alarm).unwrap_or(alarm)).filter(is_reported).map(kind).collect();
         closed.retain(|alarm| alarm.is_called() && open(alarm).is_none());
         closed.sort_by_key(|alarm| Reverse((alarm.priority, alarm.number)));
-        for mut alarm in closed.into_iter().filter(|alarm| reported.insert(alarm.condition)) {
+        for mut alarm in closed {
+            let (source, priority) = kind(&alarm);
+            if reported.iter().any(|other| other.0 == source && other.1 >= priority) {
+                continue;
+            }
+            reported.push((source, priority));
             self.ended.retain(|_, ended| ended.number != alarm.number);
             alarm.resume(now);
             alarm.gone.get_or_insert_with(|| Moment::of(now));
             (alarm.latch, alarm.call, alarm.told) = (Some(Latch::WrongPatient), Escalation::new(now), None);
             // External journal readers expect `began` after `ended`.
-            let marked = Step::Interrupted { reason: Latch::WrongPatient, by: Some(by.to_owned()) };
-            self.changes.extend([Step::Began {}, marked].map(|step| alarm.change(Some(step), now)));
+            let step = Step::Interrupted { reason: Latch::WrongPatient, by: Some(by.to_owned()) };
+            self.changes.extend([Step::Began {}, step].map(|step| alarm.change(Some(step), now)));
             self.break_silence(alarm.priority);
             self.active.insert(Key::of(&alarm), alarm);
         }

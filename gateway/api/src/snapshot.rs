@@ -3,6 +3,7 @@
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use gateway_model::{
+    configuration::ServiceView,
     event::{Beds, Latest, WardEvent, WardSnapshot},
     journal::JournalEvent,
     view::{PatientView, Status},
@@ -180,24 +181,25 @@ impl Api {
 
     /// Collects the gateway's overall status.
     pub(crate) fn status(&self, paired: &PairedClients) -> Status {
-        let mut status = self.ward.overview().status_of(paired);
-        status.patients_listen = self.facts.borrow().patients.to_string();
-        status.wearables_listen = self.facts.borrow().wearables.to_string();
-        status.patients_address = self.facts.borrow().reached_at(self.facts.borrow().patients, true);
-        status.wearables_address = self.facts.borrow().reached_at(self.facts.borrow().wearables, false);
+        let (mut status, facts) = (self.ward.overview().status_of(paired), self.facts.borrow().clone());
+        status.patients_listen = facts.patients.to_string();
+        status.wearables_listen = facts.wearables.to_string();
+        status.patients_address = facts.reached_at(facts.patients, true);
+        status.wearables_address = facts.reached_at(facts.wearables, false);
         status.web = self.web_listener().borrow().url();
-        status.metrics = self.facts.borrow().metrics.map(|address| address.to_string());
+        status.metrics = facts.metrics.map(|address| address.to_string());
         status.pid = std::process::id();
-        status.data_dir = self.facts.borrow().data_dir.display().to_string();
-        status.key_protection = self.facts.borrow().key_protection.into();
-        let left = self.facts.borrow().left_unrecorded;
+        status.data_dir = facts.data_dir.display().to_string();
+        status.key_protection = facts.key_protection.into();
+        let left = facts.left_unrecorded;
         status.left_unrecorded = (!left.is_nothing()).then_some(left);
         let backup = self.backup.view();
-        (status.last_backup, status.backup) =
-            (backup.last.clone(), (!self.facts.borrow().is_temporary).then_some(backup));
+        (status.last_backup, status.backup) = (backup.last.clone(), (!facts.is_temporary).then_some(backup));
         status.load.count(&self.limits);
         status.web_certificate_warnings.clone_from(&self.web_listener().borrow().warnings);
         status.web_trouble.clone_from(&self.web_listener().borrow().trouble);
+        status.unused_settings =
+            self.configuration.view.borrow().services.iter().filter_map(ServiceView::warning).collect();
         status.resolve_warnings();
         status
     }

@@ -152,11 +152,6 @@ impl ChannelSettings {
         *self == Self::default()
     }
 
-    /// The names under which the store saves the webhooks' cursors.
-    pub(crate) fn webhook_readers(&self) -> impl Iterator<Item = String> {
-        self.webhooks.iter().map(|webhook| webhook_reader(&webhook.name))
-    }
-
     /// # Errors
     /// If a channel is configured, because this build has none.
     #[cfg(not(feature = "chat"))]

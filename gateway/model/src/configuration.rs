@@ -23,6 +23,10 @@ pub enum ServiceKind {
 }
 
 impl ServiceKind {
+    fn title(self, name: &str) -> String {
+        format!("{self:?} {name}").trim_end().to_lowercase()
+    }
+
     /// Whether a gateway can have several services of this kind, which then need names.
     pub const fn is_named(self) -> bool {
         matches!(self, Self::Mqtt | Self::Webhook)
@@ -47,7 +51,7 @@ impl fmt::Debug for ServiceSettings {
 impl ServiceSettings {
     /// The service's kind and name, such as `webhook pager`.
     pub fn title(&self) -> String {
-        format!("{:?} {}", self.kind, self.name).trim_end().to_lowercase()
+        self.kind.title(&self.name)
     }
 
     /// Completes entered values with the stored secrets that they omit, and drops the empty ones.
@@ -112,6 +116,18 @@ pub struct ServiceView {
     pub secrets: Vec<String>,
     /// Why the stored settings are not in use.
     pub trouble: Option<String>,
+}
+
+impl ServiceView {
+    /// The maintenance warning for a service that is not in use.
+    pub fn warning(&self) -> Option<String> {
+        let title = self.kind.title(&self.name);
+        self.trouble.as_ref().map(|_| {
+            format!(
+                "the stored settings for {title} are NOT IN USE; correct or remove them under Administration"
+            )
+        })
+    }
 }
 
 /// How patient apps and wearables reach the gateway.

@@ -290,6 +290,9 @@ pub struct Status {
     /// Why the web interface is not available at its configured address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub web_trouble: Option<String>,
+    /// Warnings about stored settings that cannot be used.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unused_settings: Vec<String>,
     /// Warnings about the web interface's certificates.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub web_certificate_warnings: Vec<String>,
@@ -479,6 +482,7 @@ impl Status {
             .chain(backup)
             .chain(self.retention.and_then(RetentionView::warning))
             .chain(self.portal_warnings.iter().cloned())
+            .chain(self.unused_settings.iter().cloned())
             .chain(self.web_trouble.clone())
             .chain(self.web_certificate_warnings.iter().cloned())
             .chain(certificates)

@@ -53,6 +53,11 @@ impl PrimaryWatch {
         }
     }
 
+    /// Forgets the failures of notification servers, after their settings have changed.
+    pub fn clear_channels(&self) {
+        self.0.link_state().failing_channels.clear();
+    }
+
     /// Reads the notification servers that were set up in the web interface, like [`Self::contacts`].
     pub async fn services(&self) -> Option<Vec<ServiceSettings>> {
         self.contacts(Vec::new()).await.ok()?;

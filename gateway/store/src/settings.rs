@@ -5,10 +5,7 @@ use gateway_model::configuration::{NetworkSettings, ServiceSettings};
 use rusqlite::params;
 use serde::{Serialize, de::DeserializeOwned};
 
-use crate::{
-    ReadTx, Result, WriteTx,
-    column::{damaged, to_json},
-};
+use crate::{ReadTx, Result, WriteTx, column::to_json};
 
 /// A value that is stored once, under its own name.
 pub trait Setting: Serialize + DeserializeOwned + Default + Send + 'static {
@@ -29,14 +26,19 @@ impl Setting for Vec<Limits> {
 }
 
 impl ReadTx<'_> {
-    /// Reads a setting, or its default if none is stored.
+    /// Reads a setting, or its default if none is stored. An unreadable one must not stop a start or an admission.
     ///
     /// # Errors
-    /// [`crate::StoreError::Damaged`].
+    /// If the store fails.
     pub fn setting<T: Setting>(&self) -> Result<T> {
         let stored: Option<String> =
             self.value("SELECT content FROM clinic_settings WHERE name = ?1", [T::NAME])?;
-        stored.map_or_else(|| Ok(T::default()), |stored| serde_json::from_str(&stored).map_err(damaged))
+        let read = stored.and_then(|stored| {
+            serde_json::from_str(&stored)
+                .inspect_err(|_| tracing::error!("the stored {} cannot be read", T::NAME))
+                .ok()
+        });
+        Ok(read.unwrap_or_default())
     }
 }
 

@@ -99,6 +99,12 @@ test("the owner follows the checklist to a clinic with staff, a backup and its k
   await dialog().getByRole("group", { name: "Heart rate" }).getByLabel("High").fill("125");
   await press(dialog(), "Save");
   await page.getByRole("row", { name: /Heart rate.*125/ }).waitFor();
+  await press(region("Escalation times"), "Change");
+  await submit({ "Mark as unanswered after (seconds)": "3000" }, "OK");
+  await dialog().getByText("Mark as unanswered after: 50 min").waitFor();
+  await press(dialog(), "Cancel");
+  await dialog().getByText("Nothing was changed.").waitFor();
+  await press(dialog(), "Cancel");
 });
 
 test("a server is tested before it is used, and its secret stays with it", async () => {
@@ -141,7 +147,8 @@ test("after a restart, a nurse runs a shift from admission to export", async () 
   await ward.gateway.stop();
   await start();
   await navigate(page, "Administration");
-  await page.getByText("Set-up: 7 of 8 done").waitFor();
+  // The test's gateway stays on loopback, and has its backup on the same disk.
+  await page.getByText("Set-up: 6 of 8 done").waitFor();
   const nurse = await openPage(opened, { baseURL: ward.at.web, viewport: { width: 390, height: 844 } }, pageErrors);
   await nurse.goto("/");
   await nurse.getByLabel("Name").fill("Nurse A");
@@ -150,6 +157,7 @@ test("after a restart, a nurse runs a shift from admission to export", async () 
   await nurse.locator("header .who > .menu summary").click();
   await press(nurse, "Change my PIN");
   await Promise.all([nurse.waitForEvent("load"), submit({ "Current PIN": pin, "New PIN": "5182", "Repeat the new PIN": "5182" }, "Save", nurse)]);
+  await nurse.getByText("Your PIN has been changed.").waitFor();
   await navigate(nurse, "Patients");
   assert.equal(await nurse.locator('header nav a[href="/admin"]').count(), 0);
   await nurse.getByRole("button", { name: /^Admit/ }).click();
@@ -171,6 +179,7 @@ test("after a restart, a nurse runs a shift from admission to export", async () 
   await nurse.locator(".alarm-line").getByRole("button", { name: "Accept" }).click();
   await nurse.getByRole("tab", { name: "NEWS2 chart" }).click();
   await nurse.getByRole("cell", { name: "65/40 +3" }).waitFor();
+  await nurse.locator(".news-chart .score[data-risk=medium]", { hasText: "≥3" }).waitFor();
   await look("news2-390", nurse);
 
   await navigate(nurse, "Messages");

@@ -154,12 +154,12 @@ test("an emergency alert lists unconfirmed patients and can be withdrawn", async
   assert.deepEqual(JSON.parse(ward.ask("alerts", "--json")).filter(({ kind }) => kind === "emergency"), [], "an emergency needs a confirmation");
   await page.getByRole("button", { name: "Send now" }).click();
   const sent = page.locator("li.emergency").first();
-  await sent.getByRole("row", { name: /Cem Ak, room 3 (?!no patient app)/ }).waitFor();
+  await sent.getByRole("row", { name: /Cem Ak ?, room 3 (?!no patient app)/ }).waitFor();
   await page.screenshot({ path: join(pictures, "broadcast.png") });
   const [proof] = await Promise.all([page.waitForEvent("download"), sent.getByRole("button", { name: "Download proof" }).click()]);
   assert.equal(spawnSync(join(programs, "gateway"), ["alerts", "verify", await proof.path()]).status, 0);
   await sent.getByRole("button", { name: "Cancel alert" }).click();
-  await page.getByRole("dialog").getByRole("button", { name: "Cancel alert" }).click();
+  await page.getByRole("dialog").getByRole("button", { name: "Yes, it is over" }).click();
   await page.locator("li.emergency").getByText("cancelled", { exact: true }).waitFor();
   await page.context().close();
 });

@@ -6,7 +6,7 @@ use gateway_model::{
     messages::Language,
     news2::Part,
     time,
-    view::{AlertKind, AlertReport, LimitsView, ObservedView, PersonView},
+    view::{AlertKind, AlertReport, ObservedView, PersonView},
 };
 use gateway_reports::handover::{Bed, DischargedPatient, Shift, Style, translated, write};
 use gateway_store::{StoreError, entries::RecordEntry, observations::RECENT_LIMIT};
@@ -62,7 +62,7 @@ pub async fn page(
         let oldest = observed.as_ref().ok().and_then(|all| all.get(RECENT_LIMIT as usize - 1));
         let is_observed_cut = oldest.is_some_and(|oldest| time::parsed(&oldest.time) >= Some(since));
         let observed = observed.map(|all| relevant_observations(all, since));
-        let limits = person.as_ref().map(|person| LimitsView::new(&person.limits));
+        let limits = person.as_ref().map(|person| ward.monitoring().limits_view(&person.limits));
         let alarms = ward.records().called_since(&id, since).await?;
         let mut unread = unread(&alerts, &patient.id, until);
         unread.extend(unreadable.clone());

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use alarms::{Limits, Range, Sign};
-use gateway_model::{actor::Actor, errors::usage, journal::JournalEvent};
+use gateway_model::{actor::Actor, errors::usage, journal::JournalEvent, view::LimitsView};
 use gateway_store::{StoreError, settings::Setting};
 use host::exit::ExitError;
 
@@ -36,6 +36,16 @@ impl MonitoringService<'_> {
         self.ward.state().monitor.default_limits.last().cloned().unwrap_or_default()
     }
 
+    /// A patient's limits for display. Those that came from the ward's defaults do not count as the patient's own.
+    pub fn limits_view(self, limits: &Limits) -> LimitsView {
+        let (mut view, defaults) =
+            (LimitsView::new(limits), self.ward.state().monitor.default_limits.clone());
+        for (sign, rule) in &mut view.limits {
+            rule.own &= defaults.iter().all(|ward| ward.own.get(sign) != limits.own.get(sign));
+        }
+        view
+    }
+
     /// Changes the alarm limits with which a stay begins. Admitted patients keep theirs.
     ///
     /// # Errors
@@ -51,7 +61,7 @@ impl MonitoringService<'_> {
             if limits.risk(*sign).is_some() {
                 return Err(usage(format!(
                     "{}: these limits are not safe for every patient; set them for each patient who needs them",
-                    sign.name()
+                    sign.label()
                 )));
             }
         }

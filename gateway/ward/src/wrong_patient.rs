@@ -30,7 +30,8 @@ impl PairingService<'_> {
         since: Option<UnixMillis>,
         by: &Actor,
     ) -> Result<RecordEntryView, PeopleError> {
-        let client = self.find_active_or_revoked(ClientKind::Wearable, name).await?;
+        let (client, began) =
+            (self.find_active_or_revoked(ClientKind::Wearable, name).await?, self.ward.now().wall);
         let patient = patient.unwrap_or_else(|| client.patient.clone());
         let (device, name) = (client.id.to_string(), client.name.as_ref().map(ToString::to_string));
         let assignment = self.disown(client, &patient, (since, None), by).await?;
@@ -56,36 +57,47 @@ impl PairingService<'_> {
             Ok(Ok(vec![ledger.add_entry(&person, item, by, now)?]))
         });
         let entry = marked.await;
-        // This also runs for a repeated mark, which completes one that failed here.
-        self.reopen_alarms(&patient, since_ms..until_ms, by).await?;
-        self.ward.observations().reload_chart(&patient).await?;
+        // A repeated mark completes one that failed here, without calling staff again.
+        let marked = if entry.is_ok() { began } else { UnixMillis(0) };
+        self.apply_mark(&patient, since_ms..until_ms, marked, by).await?;
         entry
     }
 
-    /// Reopens the closed alarms of a marked period, which is given in Unix milliseconds.
-    async fn reopen_alarms(
+    /// Reopens the closed alarms of a period that was `marked`, and rebuilds the chart even if that fails.
+    async fn apply_mark(
         self,
         patient: &PatientId,
-        period: Range<u64>,
+        period_ms: Range<u64>,
+        marked: UnixMillis,
+        by: &Actor,
+    ) -> Result<(), PeopleError> {
+        let span = UnixMillis(period_ms.start)..UnixMillis(period_ms.end + 1);
+        let reopened = self.reopen_alarms(patient.clone(), span, marked, by).await;
+        self.ward.observations().reload_chart(patient).await?;
+        reopened
+    }
+
+    async fn reopen_alarms(
+        self,
+        patient: PatientId,
+        span: Range<UnixMillis>,
+        marked: UnixMillis,
         by: &Actor,
     ) -> Result<(), PeopleError> {
         self.ward.write_journal().await?;
-        let (patient, span) = (patient.clone(), UnixMillis(period.start)..UnixMillis(period.end + 1));
-        let marked = self.ward.store.read(move |view| {
-            let (mut marked, mut after) = (Vec::new(), 0);
+        let found = self.ward.store.read(move |view| {
+            let (mut alarms, mut after) = (Vec::new(), 0);
             loop {
                 let page = view.alarms_of(&patient, &span, after)?;
-                let Some((last, _)) = page.last() else { return Ok(marked) };
+                let Some((last, _)) = page.last() else { return Ok((alarms, view.person(&patient)?)) };
                 after = *last;
                 for episode in page.into_iter().filter_map(|(_, episode)| episode) {
-                    marked.extend(view.is_of_wrong_patient(&episode.alarm)?.then_some(episode.alarm));
+                    alarms.extend(view.is_of_wrong_patient(&episode.alarm)?.then_some(episode.alarm));
                 }
             }
         });
-        let marked = marked.await?;
-        self.ward.with_alarms(|state, now| {
-            state.monitor.alarms_mut().reopen_for_wearer(marked, &by.to_string(), now)
-        });
+        let (alarms, person) = found.await?;
+        self.ward.with_monitor(|monitor, _, now| monitor.reopen_for_wearer(person, alarms, marked, by, now));
         Ok(())
     }
 
@@ -148,8 +160,7 @@ impl PairingService<'_> {
         let client = self.find_active_or_revoked(ClientKind::Wearable, device).await?;
         self.disown(client, &mark.patient, (Some(UnixMillis(*since_ms)), Some(UnixMillis(*until_ms))), by)
             .await?;
-        self.reopen_alarms(&mark.patient, *since_ms..*until_ms, by).await?;
-        Ok(self.ward.observations().reload_chart(&mark.patient).await?)
+        self.apply_mark(&mark.patient, *since_ms..*until_ms, mark.time, by).await
     }
 
     /// Returns the open alarms and the score to the patient after a wrong-patient mark was withdrawn.

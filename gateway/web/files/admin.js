@@ -8,7 +8,7 @@ import { table } from "./chart.js";
 import { attempt, loader, request } from "./dialog.js";
 import { card, fill, h } from "./dom.js";
 import { equipment } from "./equipment.js";
-import { editClinic, editTimes, TIMES } from "./gateway.js";
+import { editClinic, editTimes, timeLabel, TIMES } from "./gateway.js";
 import { changeDefaultLimits } from "./limits.js";
 import * as live from "./live.js";
 import { inWords } from "./monitoring.js";
@@ -30,7 +30,7 @@ function checklist(place) {
     const steps = [["clinic", Boolean(clinic?.name && clinic.phone), ""], ["staff", clinicians.length > 0, "/staff"],
       ["duty", clinicians.some((/** @type {Schemas["MemberView"]} */ { duties }) => duties.some(({ patient }) => !patient)), "/staff"], ["network", lan, "/admin/network"],
       ["server", channels.some((/** @type {Schemas["ChannelView"]} */ { who, kind, trouble }) => !who && !trouble && kind !== "webhook"), "/admin/notifications"], ["phones", channels.some(isReached), "/staff"],
-      ["backup", Boolean(copies?.last && !copies.trouble), "/admin/backup"], ["key", copies?.recovery_key_waits === false, "/admin/backup"]];
+      ["backup", Boolean(copies?.last && !copies.trouble && !copies.same_disk), "/admin/backup"], ["key", copies?.recovery_key_waits === false, "/admin/backup"]];
     const summary = (/** @type {string} */ text) => warnings?.find((/** @type {{text: string}} */ one) => one.text === text)?.summary ?? text;
     // A temporary gateway, such as the demo's, has no backup.
     return { steps: copies ? steps : steps.slice(0, -2), worries: /** @type {string[]} */ ((worries ?? []).map(summary)) };
@@ -81,7 +81,7 @@ function alarmDefaults(place) {
   const load = loader(place, fetched, ({ limits, times }) => [h("div", { class: "cards" },
     card(t("defaults"), h("p", { class: "quiet" }, t("defaults.hint")), table([t("sign"), t("limits.range"), t("limits.far")], Object.entries(limits).map(([sign, { range, far }]) => [t(`limit.${sign}`), inWords(range), far ? inWords(far) : "--"])),
       h("p", { class: "buttons" }, h("button", { onclick: () => changeDefaultLimits(limits).then(load) }, t("limits.change")))),
-    card(t("times"), table([t("what"), t("value")], TIMES.map(([name]) => [t(`times.${name}`).replace(/ \(.*\)$/, ""), duration(times[name])])),
+    card(t("times"), table([t("what"), t("value")], TIMES.map(([name]) => [timeLabel(name), duration(times[name])])),
       h("p", { class: "buttons" }, h("button", { onclick: () => attempt(editTimes).then(load) }, t("change")))))]);
   return load;
 }

@@ -17,13 +17,25 @@ export const editClinic = () => request(t("clinic"), [
 /** The escalation times in order, each with the unit of its field in milliseconds. */
 export const TIMES = Object.entries({ next_ms: 1_000, all_ms: 1_000, nobody_ms: 1_000, unwatched_ms: 1_000, question_ms: 60_000, remind_high_ms: 60_000, remind_medium_ms: 60_000 });
 
+/** A longer escalation time needs a confirmation. */
+const SLOW_MS = 300_000;
+
+/** An escalation time's label, without its field's unit. @param {string} name */
+export const timeLabel = (name) => t(`times.${name}`).replace(/ \(.*\)$/, "");
+
 export const editTimes = async () => {
   const now = { ...await ask("alarm_times", {}), ...await ask("alarm_reminders", {}) };
   const fields = TIMES.map(([name, unit]) => ({ name, label: t(`times.${name}`), type: "number", step: "any", value: String(now[name] / unit), required: true }));
   await request(t("times"), fields, t("ok"), async (values) => {
     const { remind_high_ms, remind_medium_ms, ...times } = Object.fromEntries(TIMES.map(([name, unit]) => [name, Math.round(Number(values[name]) * unit)]));
-    await ask("alarm_times", { times });
-    if (remind_high_ms !== now.remind_high_ms || remind_medium_ms !== now.remind_medium_ms) await ask("alarm_reminders", { reminders: { remind_high_ms, remind_medium_ms } });
+    const save = async () => {
+      await ask("alarm_times", { times });
+      if (remind_high_ms !== now.remind_high_ms || remind_medium_ms !== now.remind_medium_ms) await ask("alarm_reminders", { reminders: { remind_high_ms, remind_medium_ms } });
+    };
+    const slow = Object.entries(times).filter(([name, ms]) => name !== "question_ms" && ms > Math.max(now[name], SLOW_MS))
+      .map(([name, ms]) => h("strong", { class: "line" }, `${timeLabel(name)}: ${duration(ms)}`));
+    if (slow.length === 0) await save();
+    else if (!(await request(t("times.sure"), [], t("times.sure.yes"), save, [...slow, t("times.slow")]))) throw new Error(t("not_saved"));
   });
 };
 

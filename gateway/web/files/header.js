@@ -13,6 +13,9 @@ import { counted, duration, language, setLanguage, t } from "./words.js";
 /** The storage key that marks a wall display, which must sound if it restarts unattended without a session. */
 export const WALL_DISPLAY = "wall-display";
 
+/** The storage key of a notice to show after a reload. */
+export const NOTICE = "notice";
+
 /** The pages in menu order, each with its icon's path on a 24-unit grid if it can be a main page. @type {Record<string, string>} */
 const PAGES = {
   worklist: "M9 6h12M9 12h12M9 18h12M4 6h.1M4 12h.1M4 18h.1",
@@ -71,6 +74,7 @@ function changeOwnPin() {
     await ask("change_own_pin", { old, new: pin });
     // The old session ends with the old PIN.
     await call("/enter", { name: me.name, pin });
+    sessionStorage.setItem(NOTICE, t("pin.own.done"));
     location.reload();
   }, t("pin.own.hint"));
 }

@@ -35,8 +35,12 @@ function changes(rules, values) {
   }));
 }
 
-/** Saves alarm limits, asking for confirmation first if any are risky. @param {string} patient @param {Changes} own */
-async function save(patient, own) {
+/** Saves alarm limits, asking for confirmation first if any are risky. @param {string} patient @param {Changes} typed */
+async function save(patient, typed) {
+  /** @type {{limits: Rules}} */
+  const { limits: defaults } = await ask("default_limits");
+  // To the gateway, null means the built-in limits rather than the ward's.
+  const own = Object.fromEntries(Object.entries(typed).map(([sign, range]) => [sign, range ?? (defaults[sign]?.own ? defaults[sign].range : null)]));
   /** @type {{limits: Rules}} */
   const { limits } = await ask("preview_limits", { patient, own });
   const risks = Object.entries(limits).filter(([sign, { risk }]) => risk && sign in own)
@@ -60,7 +64,7 @@ export const changeDefaultLimits = (rules) =>
  */
 export async function offerScale2Limits(patient) {
   const { limits: { sp_o2 } } = await ask("limits", { patient });
-  if (sp_o2.own && sp_o2.range !== (await ask("default_limits")).limits.sp_o2.range) return;
+  if (sp_o2.own) return;
   await request(t("scale.limits", { who: live.nameAndRoom(patient) }), [field("sp_o2", "88..92")], t("limits.change"),
     (values) => save(patient, changes({ sp_o2 }, values)), t("scale.limits.hint"));
 }

@@ -8,12 +8,12 @@ import { may, me } from "./alarms.js";
 import { setReauthentication, call, Refused } from "./api.js";
 import { headline, stayAwake } from "./awake.js";
 import { reportAudible } from "./audible.js";
-import { form, request } from "./dialog.js";
+import { form, notice, request } from "./dialog.js";
 import { fill, h } from "./dom.js";
 import { guardedBedPage } from "./bedaccess.js";
 import { events } from "./events.js";
 import { gateway } from "./gateway.js";
-import { header, markCurrent, WALL_DISPLAY } from "./header.js";
+import { header, markCurrent, NOTICE, WALL_DISPLAY } from "./header.js";
 import * as live from "./live.js";
 import { memberPage } from "./member.js";
 import { messages } from "./messages.js";
@@ -163,6 +163,9 @@ async function start() {
   monitor(true);
   addEventListener("popstate", () => route());
   route(true);
+  const left = sessionStorage.getItem(NOTICE);
+  sessionStorage.removeItem(NOTICE);
+  if (left) notice(left);
   // Renew the session regularly, so that an open page stays signed in.
   setInterval(() => call("/me").catch(() => undefined), 600_000);
   return undefined;

@@ -3,7 +3,7 @@
 import { may } from "./alarms.js";
 import { ask } from "./api.js";
 import { table } from "./chart.js";
-import { attempt, notice, request } from "./dialog.js";
+import { attempt, loader, notice, request } from "./dialog.js";
 import { fill, h, refill } from "./dom.js";
 import { saveFile } from "./downloads.js";
 import * as live from "./live.js";
@@ -14,6 +14,8 @@ import { counted, isKnown, moment, t } from "./words.js";
 /** @typedef {Always<Omit<Schemas["AlertReport"], "unread">, "kind" | "read" | "no_computer"> & {unread: Unread[]}} Report */
 
 const HOUR = 3_600_000;
+/** The form names at most this many patients without the app. The sent broadcast lists them all. */
+const MAX_NAMED = 4;
 
 /** Asks for a text and sends it. A message to one patient is confidential, and goes into their conversation. @param {boolean} isEmergency */
 async function write(isEmergency) {
@@ -24,7 +26,7 @@ async function write(isEmergency) {
     { name: "to", label: t("to"), type: "several", value: counted("everybody", with_.length), options: with_.map(({ id }) => [id, live.nameAndRoom(id)]) }];
   const hasOthers = live.status?.patients_paired > with_.length;
   const hints = [isEmergency && t("emergency.hint"), isEmergency && t("emergency.later"), isEmergency && hasOthers && t("emergency.others"),
-    without.length > 0 && t("without_computer", { names: without.map(({ id }) => live.nameAndRoom(id)).join("; ") })];
+    without.length > 0 && t("without_computer", { names: without.length > MAX_NAMED ? counted("patients.count", without.length) : without.map(({ id }) => live.nameAndRoom(id)).join("; ") })];
   const id = crypto.randomUUID();
   return request(t(isEmergency ? "emergency" : "message"), fields, t(isEmergency ? "emergency.send" : "message.send"), async ({ text, to = "" }) => {
     const chosen = to.split(" ").filter(Boolean);
@@ -59,7 +61,7 @@ function why({ code: said, since }) {
 
 /** @param {HTMLElement} main */
 export function messages(main) {
-  const [list, questions] = [h("ul", { class: "broadcasts" }), h("section", { class: "card", "aria-label": t("questions") })];
+  const [list, questions] = [h("div"), h("section", { class: "card", "aria-label": t("questions") })];
   /** @type {Map<string, string>} */
   let phones = new Map();
   fill(main, h("h1", {}, t("part.messages")), questions, h("h2", {}, t("broadcasts")), h("div", { class: "buttons" },
@@ -78,12 +80,14 @@ export function messages(main) {
   const said = h("p", { role: "status" });
   list.before(said);
 
-  async function draw() {
-    /** @type {Report[]} */
-    const reports = await ask("alerts", { limit: 50 });
-    phones = new Map((await ask("people", {})).map((/** @type {{id: string, phone: string | null}} */ { id, phone }) => [id, phone ?? ""]));
-    refill(list, [reports, [...phones], [...live.patients.keys()]], () => (reports.length === 0 ? [h("li", { class: "empty" }, t("broadcasts.none"))] : reports.map(broadcast)));
-  }
+  const fetched = async () => {
+    /** @type {[Report[], {id: string, phone: string | null}[]]} */
+    const [reports, people] = await Promise.all([ask("alerts", { limit: 50 }), ask("people", {})]);
+    phones = new Map(people.map(({ id, phone }) => [id, phone ?? ""]));
+    // The other values make the list redraw when a name or number changes.
+    return { reports, shown: [[...phones], [...live.patients.keys()].map(live.nameAndRoom)] };
+  };
+  const draw = loader(list, fetched, ({ reports }) => [reports.length === 0 ? h("p", { class: "empty" }, t("broadcasts.none")) : h("ul", { class: "broadcasts" }, reports.map(broadcast))]);
 
   /** @param {Report} report */
   function broadcast(report) {
@@ -91,14 +95,14 @@ export function messages(main) {
     const proof = async () => saveFile(new Blob([await ask("proof", { alert: report.alert })]), `proof-${report.alert}.json`);
     return h("li", { class: `card ${report.kind}` }, h("p", {}, h("time", {}, moment(report.created)), report.kind === "emergency" && !report.cancels && h("strong", { class: "severe" }, t("emergency"))),
       h("p", { class: "text" }, report.text), h("strong", {}, t("read_by", { read: report.acknowledged, all })), h("progress", { max: all || 1, value: report.acknowledged, "aria-hidden": "true" }),
+      h("div", { class: "buttons" }, isOpen && may("alert") && h("button", { onclick: () => callOff(report) }, t("call_off")), h("button", { onclick: () => attempt(proof) }, t("broadcasts.proof"))),
       report.cancelled_by ? h("small", {}, t("called_off")) : waiting(report),
-      report.read.length > 0 && h("small", {}, t("read_names", { names: report.read.map((id) => live.nameOf(id)).join("; ") })),
-      h("div", { class: "buttons" }, isOpen && may("alert") && h("button", { onclick: () => callOff(report) }, t("call_off")), h("button", { onclick: () => attempt(proof) }, t("broadcasts.proof"))));
+      report.read.length > 0 && h("small", {}, t("read_names", { names: report.read.map((id) => live.nameOf(id)).join("; ") })));
   }
 
   /** @param {Report} report */
-  const callOff = (report) => request(t("call_off"), [], t("call_off"), async () => {
-    await ask("alert", { text: `Called off: "${report.text}"`.slice(0, 1_000), to: null, wait_ms: 0, expires_ms: 24 * HOUR, cancels: report.alert });
+  const callOff = (report) => request(t("call_off.sure"), [], t("call_off.yes"), async () => {
+    await ask("alert", { text: t("call_off.text", { text: report.text }).slice(0, 1_000), to: null, wait_ms: 0, expires_ms: 24 * HOUR, cancels: report.alert });
     await draw();
   }, report.text);
 
@@ -111,7 +115,8 @@ export function messages(main) {
     if (kind !== "emergency") return h("small", {}, t("not_yet", { names: all.map(({ id, reason }) => `${live.nameAndRoom(id)} (${[reason, phones.get(id)].filter(Boolean).join(", ")})`).join("; ") }));
     // Staff work through an emergency's list by telephone.
     const telephone = (/** @type {string | undefined} */ number) => (number ? h("a", { href: `tel:${number.replace(/[^\d+]/g, "")}` }, number) : number === undefined ? t("unread.hidden") : "--");
-    return table([t("broadcasts.unread"), t("state"), t("person.phone")], all.map(({ id, reason }) => [h("bdi", {}, live.nameAndRoom(id)), reason, telephone(phones.get(id))]));
+    const room = (/** @type {string} */ id) => live.patients.get(id)?.room && `, ${t("room", { room: live.patients.get(id)?.room ?? "" })}`;
+    return table([t("broadcasts.unread"), t("state"), t("person.phone")], all.map(({ id, reason }) => [[h("bdi", {}, live.nameOf(id)), room(id)], reason, telephone(phones.get(id))]));
   }
 
   let seen = -1;
@@ -119,6 +124,6 @@ export function messages(main) {
     showQuestions(questions);
     if (live.count === seen) return;
     seen = live.count;
-    attempt(draw);
+    draw();
   });
 }

@@ -21,11 +21,13 @@ export function inWords(range) {
 }
 
 /** @param {Patient} bed @returns {Note[]} */
-function marks({ own_limits = [], not_monitored = [], adult_limits, alarm_delay_ms, standby_until }) {
+function marks({ own_limits = [], not_monitored = [], adult_limits, alarm_delay_ms, standby_until, without, needs }) {
   // Skip disabled alarms of the four main vital signs, which show "ALARM OFF" beside their value.
   const limits = own_limits.filter(({ sign, risk }) => risk !== "off" || !SIGNS.some(({ limit }) => limit === sign));
   return [
     ...(standby_until ? [{ text: t("without.standby", { time: moment(standby_until) }), look: "standby" }] : []),
+    // An alarm takes the place in which a bed otherwise says that it has no device.
+    ...(without === "no_wearable" && needs.length > 0 ? [{ text: t("without.no_wearable"), look: "reduced" }] : []),
     ...limits.map(({ sign, range, risk }) =>
       ({ text: t(risk === "off" ? "mark.off" : risk ? "mark.risky" : "mark.own", { sign: label(sign), range: inWords(range) }), look: risk ? "reduced" : "" })),
     ...not_monitored.map((sign) => ({ text: t("mark.unmonitored", { sign: label(sign) }), look: "reduced" })),

@@ -1,8 +1,10 @@
 // The NEWS2 observation chart: one column for each round, with every parameter's value and points.
 
 import { ask } from "./api.js";
+import { scoreInWords } from "./bed.js";
 import { loader } from "./dialog.js";
 import { h } from "./dom.js";
+import * as live from "./live.js";
 import { language, t } from "./words.js";
 
 /** @import { Observed } from "./types.js" */
@@ -26,6 +28,14 @@ function value(round, part) {
   return h("td", { "data-points": points }, String(PARTS[part]?.(round) ?? ""), Boolean(points) && h("small", {}, ` +${points}`));
 }
 
+/** A round's score. If it was incomplete, this is the least that the round's own values add up to. @param {Observed} round */
+function total({ total: complete, risk, points = {} }) {
+  const all = Object.values(points);
+  const least = all.reduce((sum, one) => sum + one, 0);
+  const band = complete !== null ? risk : least >= 7 ? "high" : least >= 5 || all.includes(3) ? "medium" : risk;
+  return h("td", {}, h("span", { class: "score", "data-risk": band }, complete ?? `≥${least}`));
+}
+
 /** @param {Observed} round */
 function heading({ time }) {
   const at = new Date(time);
@@ -36,19 +46,23 @@ function heading({ time }) {
 export function newsChart(patient) {
   const element = h("section", { class: "card", "aria-label": t("tab.news2") });
   const fetched = async () => {
-    const { admitted } = await ask("person", { patient });
-    return /** @type {Observed[]} */ (await ask("observations", { patient, since_ms: Date.parse(admitted) })).filter((round) => !round.withdrawn_by).slice(0, ROUNDS + 1);
+    const { admitted, name } = await ask("person", { patient });
+    /** @type {Observed[]} */
+    const all = await ask("observations", { patient, since_ms: Date.parse(admitted) });
+    const now = live.patients.get(patient)?.news2;
+    return { title: `${name ?? ""} (${patient})`, score: now ? t("newschart.now", { score: scoreInWords(now) }) : "", all: all.filter((round) => !round.withdrawn_by).slice(0, ROUNDS + 1) };
   };
-  const load = loader(element, fetched, (all) => {
+  const load = loader(element, fetched, ({ title, score, all }) => {
     if (all.length === 0) return [h("p", { class: "empty" }, t("newschart.none"))];
+    // The gateway gives no points for a child.
+    const isScored = all.some(({ points }) => points);
     const rounds = all.slice(0, ROUNDS).reverse();
     const row = (/** @type {string} */ label, /** @type {(round: Observed) => HTMLElement} */ cell) => h("tr", {}, h("th", { scope: "row" }, label), rounds.map(cell));
     // The container starts scrolled to its end, where the newest round is.
-    return [h("div", { class: "news-chart", tabindex: "0" }, h("table", {}, h("thead", {}, row(t("observed"), heading)),
-      h("tbody", {}, Object.keys(PARTS).map((part) => row(t(`part_of_score.${part}`), (round) => value(round, part))),
-        row("NEWS2", ({ total, risk }) => h("td", {}, h("span", { class: "score", "data-risk": risk, title: t(`risk.${risk}`) }, total ?? "?"))),
+    return [h("h2", {}, h("bdi", {}, title)), h("p", {}, isScored ? score : t("score.child")), h("div", { class: "news-chart", tabindex: "0" }, h("table", {}, h("thead", {}, row(t("observed"), heading)),
+      h("tbody", {}, isScored && row("NEWS2", total), Object.keys(PARTS).map((part) => row(t(`part_of_score.${part}`), (round) => value(round, part))),
         row(t("who"), ({ by }) => h("td", {}, h("small", {}, by)))))),
-    h("small", {}, t("newschart.hint"), all.length > ROUNDS && ` ${t("list.cut", { count: ROUNDS })}`)];
+    h("small", {}, isScored && t("newschart.hint"), all.length > ROUNDS && ` ${t("list.cut", { count: ROUNDS })}`)];
   });
   return { element, load };
 }

@@ -8,7 +8,7 @@ const [MINUTE, MINUTES] = [60_000, 60];
 /** Each sign's trend, and the least range of its line, which keeps normal variation flat. @type {Record<string, [string[], number]>} */
 const SIGNS = { hr: [["heart rate", "pulse rate"], 30], spo2: [["SpO2"], 10], resp: [["respiration"], 12], temp: [["body temperature"], 2] };
 
-/** The values by patient, sign and minute. `version` changes when they are loaded. @type {Map<string, {version: number, signs: Record<string, Map<number, number>>}>} */
+/** The lowest and highest values by patient, sign and minute. `version` changes when they are loaded. @type {Map<string, {version: number, signs: Record<string, Map<number, number[]>>}>} */
 const histories = new Map();
 let versions = 0;
 /** Loads one trend at a time, so that a full ward does not delay other requests. @type {Promise<unknown>} */
@@ -28,7 +28,7 @@ function history(patient) {
     const trend = await ask("trend", { patient, since_ms: first * MINUTE, until_ms: Date.now(), step_ms: MINUTE, overview: true });
     for (const [sign, [names]] of Object.entries(SIGNS)) {
       trend.signs.find(({ name }) => names.includes(name))?.points.forEach((range, at) =>
-        range && own.signs[sign]?.set(Math.round((trend.since_ms + at * trend.step_ms) / MINUTE), (Number(range[0]) + Number(range[1])) / 2));
+        range && own.signs[sign]?.set(Math.round((trend.since_ms + at * trend.step_ms) / MINUTE), range.map(Number)));
     }
     own.version = (versions += 1);
   }).catch(() => undefined);
@@ -42,16 +42,17 @@ export function sparkline(patient, sign) {
   /** @param {number} value the current value, or NaN */
   const draw = (value) => {
     const [{ version, signs }, now] = [history(patient), Math.floor(Date.now() / MINUTE)];
+    /** @type {Map<number, number[]>} */
     const values = signs[sign] ?? new Map();
-    if (!Number.isNaN(value)) values.set(now, value);
+    if (!Number.isNaN(value)) values.set(now, [Math.min(value, ...values.get(now) ?? []), Math.max(value, ...values.get(now) ?? [])]);
     if (drawn === `${version} ${now}`) return;
     drawn = `${version} ${now}`;
     for (const minute of values.keys()) if (minute < now - MINUTES) values.delete(minute);
-    const [low, high] = [Math.min(...values.values()), Math.max(...values.values())];
-    const range = Math.max(high - low, SIGNS[sign]?.[1] ?? 1);
-    // A minute without a value breaks the line.
-    path.setAttribute("d", [...values].sort(([a], [b]) => a - b).map(([minute, level]) =>
-      `${values.has(minute - 1) ? "L" : "M"}${minute - now + MINUTES},${(10 - (18 * (level - (low + high) / 2)) / range).toFixed(1)}h0`).join(""));
+    const [low, high] = [Math.min(...[...values.values()].flat()), Math.max(...[...values.values()].flat())];
+    const y = (/** @type {number} */ level) => (10 - (18 * (level - (low + high) / 2)) / Math.max(high - low, SIGNS[sign]?.[1] ?? 1)).toFixed(1);
+    // Each minute shows its whole range, so that a short dip is visible. A minute without a value breaks the line.
+    path.setAttribute("d", [...values].sort(([a], [b]) => a - b).map(([minute, [least = 0, most = 0]]) =>
+      `${values.has(minute - 1) ? "L" : "M"}${minute - now + MINUTES},${y(least)}V${y(most)}`).join(""));
   };
   return { element: svg("svg", { viewBox: `0 0 ${MINUTES} 20`, preserveAspectRatio: "none", "aria-hidden": "true" }, path), draw };
 }

@@ -147,7 +147,7 @@ function tile(id, resized) {
     const [value, mark] = [h("span", { class: "value" }), h("span", { class: "mark" })];
     const [off, skin, limits] = [h("small", {}, t("no_alarm")), h("span"), h("dd", { class: "limits" })];
     const trend = sparkline(id, sign);
-    return { value, mark, off, skin, limits, trend, element: h("div", { class: sign }, h("dt", {}, label, skin, " ", off), h("dd", {}, value, mark), limits, h("dd", { class: "trend" }, trend.element)) };
+    return { value, mark, off, skin, limits, trend, element: h("div", { class: sign }, h("dt", {}, label, skin, " ", off), h("dd", {}, value, mark), limits, h("dd", { class: "trend", title: t("trend.hour") }, trend.element)) };
   });
   const canvas = h("canvas", { "aria-hidden": "true", hidden: true });
   const [signal, origin] = [h("canvas", { "aria-hidden": "true" }), h("p", { class: "origin" })];
@@ -230,7 +230,7 @@ function tile(id, resized) {
     const device = isCardiac || chosen().includes(id) ? heartDevice(bed) : undefined;
     waves.setAttribute("aria-pressed", String(chosen().includes(id)));
     canvas.hidden = device === undefined;
-    element.classList.toggle("trends", hasTrends);
+    element.classList.toggle("trends", hasTrends && bed.without !== "no_wearable");
     if (device === shown?.device) return;
     shown?.end();
     shown = device === undefined ? null : { device, end: sweep(device, canvas) };

@@ -67,7 +67,10 @@ impl Handle<op::Limits> for Api {
     async fn handle(&self, op: op::Limits, by: &Actor) -> Reply<view::LimitsView> {
         let patient = self.resolve_patient(&op.patient).await?;
         let own = op.own.unwrap_or_default();
-        Ok(view::LimitsView::new(&self.ward.monitoring().limit(&patient, op.profile, own, by).await?))
+        Ok(self
+            .ward
+            .monitoring()
+            .limits_view(&self.ward.monitoring().limit(&patient, op.profile, own, by).await?))
     }
 }
 
@@ -79,7 +82,7 @@ impl Handle<op::PreviewLimits> for Api {
         }
         let current =
             self.ward.monitoring().limit(&self.resolve_patient(&patient).await?, None, [].into(), by).await;
-        Ok(view::LimitsView::new(&current?.changed(profile, &own)))
+        Ok(self.ward.monitoring().limits_view(&current?.changed(profile, &own)))
     }
 }
 

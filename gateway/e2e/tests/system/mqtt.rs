@@ -310,8 +310,8 @@ fn stored_broker_publishes_without_a_restart_until_it_is_removed() {
         ward.request(&json!({"verb": "configure_service", "kind": "mqtt", "name": "hub", "values": values}));
     };
     configure(&values);
-    let _wearable = ward.pair_wearable("W1", "P002", &[]);
-    all.json("vitalward/D001/beds/P002/samples", &json!({"simulated": true}));
+    let _wearable = ward.pair_wearable("W1", "P001", &[]);
+    all.json("vitalward/D001/beds/P001/samples", &json!({"simulated": true}));
     configure(&Value::Null);
     all.until("vitalward/D001/status|offline");
     assert_eq!(ward.cli_json(&["status"])["mqtt"].as_array().map_or(0, Vec::len), 0);

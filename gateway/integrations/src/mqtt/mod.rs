@@ -56,7 +56,7 @@ pub struct Bridge {
     ward: Arc<Ward>,
     broker: Broker,
     /// The name under which the store saves this publisher's cursors.
-    pub(crate) reader: String,
+    reader: String,
     /// This broker's index in the ward's health status.
     pub(crate) place: usize,
     confirmed: watch::Sender<Cursors>,
@@ -73,8 +73,7 @@ impl Bridge {
     /// # Errors
     /// If the store fails.
     pub async fn open(ward: &Arc<Ward>, broker: Broker) -> Result<Arc<Self>, StoreError> {
-        // The tabs prevent clashes with `gateway follow`, which rejects tabs in reader names.
-        let reader = format!("mqtt\t{}\t{}", broker.url, broker.topics.name());
+        let reader = broker.reader();
         let name = reader.clone();
         let cursors = ward.store().write(move |ledger| {
             Ok(Cursors {

@@ -95,6 +95,13 @@ pub struct Broker {
     pub(super) addresses: bool,
 }
 
+impl Broker {
+    /// The name of the publisher's cursors. The tabs prevent clashes with `gateway follow`, which rejects them in names.
+    pub(crate) fn reader(&self) -> String {
+        format!("mqtt\t{}\t{}", self.url, self.topics.name())
+    }
+}
+
 /// A broker to subscribe to, with its credentials and topic filter.
 #[derive(Debug)]
 pub struct Subscription {

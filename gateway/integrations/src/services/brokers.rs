@@ -42,8 +42,9 @@ impl RunningBrokers {
         Arc::new(Self { ward, secret, all: Mutex::default(), is_started: watch::Sender::new(false) })
     }
 
-    /// Adds a service's brokers, which connect once [`Self::run`] is called. Returns the names of their cursors.
-    pub(super) async fn add(&self, service: &str, brokers: Brokers) -> Result<Vec<String>, StoreError> {
+    /// Adds a service's brokers, which connect once [`Self::run`] is called. A publisher that cannot be opened
+    /// does not keep the service from receiving readings.
+    pub(super) async fn add(&self, service: &str, brokers: Brokers) -> Result<(), StoreError> {
         let mut own = Running {
             service: service.into(),
             bridges: Vec::new(),
@@ -55,15 +56,19 @@ impl RunningBrokers {
             own.subscribers.push(subscriber.place);
             own.tasks.spawn(self.after_start(subscriber.run()));
         }
+        let mut outcome = Ok(());
         for broker in brokers.publishing {
-            let bridge = Bridge::open(&self.ward, broker).await?;
-            own.tasks.spawn(self.after_start(Arc::clone(&bridge).run()));
-            own.bridges.push(bridge);
+            match Bridge::open(&self.ward, broker).await {
+                Ok(bridge) => {
+                    own.tasks.spawn(self.after_start(Arc::clone(&bridge).run()));
+                    own.bridges.push(bridge);
+                }
+                Err(error) => outcome = Err(error),
+            }
         }
-        let readers = own.bridges.iter().map(|bridge| bridge.reader.clone()).collect();
         lock(&self.all).push(own);
         self.is_started.send_modify(|_| ());
-        Ok(readers)
+        outcome
     }
 
     fn after_start<F: Future<Output = ()>>(&self, task: F) -> impl Future<Output = ()> + use<F> {
@@ -75,17 +80,16 @@ impl RunningBrokers {
         }
     }
 
-    /// Disconnects a service's brokers, and returns the names of their cursors.
-    pub(super) async fn remove(&self, service: &str) -> Vec<String> {
+    /// Disconnects a service's brokers.
+    pub(super) async fn remove(&self, service: &str) {
         let Some(mut own) = lock(&self.all).extract_if(.., |one| one.service == service).next() else {
-            return Vec::new();
+            return;
         };
         stop(own.bridges.clone()).await;
         own.tasks.shutdown().await;
         let places = own.bridges.iter().map(|bridge| bridge.place).chain(own.subscribers);
         self.ward.report_health(|health| places.for_each(|place| health.remove_broker(place)));
         self.ward.mqtt().set_subscribed(self.has_subscribers());
-        own.bridges.iter().map(|bridge| bridge.reader.clone()).collect()
     }
 
     fn has_subscribers(&self) -> bool {

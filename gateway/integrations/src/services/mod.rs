@@ -96,6 +96,17 @@ impl Services {
             if loaded.as_ref() != Some(&stored) {
                 running.shutdown().await;
                 self.load(stored.clone());
+                primary.clear_channels();
+                // The replica sends no events, and its own file may replace a notification server.
+                let is_needed = |service: &ServiceSettings| {
+                    !service.kind.is_named() && self.fixed.services().all(|own| own.kind != service.kind)
+                };
+                for (service, section) in self.stored.iter().filter(|(service, _)| is_needed(service)) {
+                    primary.report_channel(
+                        &format!("stored {}", service.title()),
+                        section.as_ref().err().map(String::as_str),
+                    );
+                }
                 match Channels::of(&self.sections(FROM_FILE).channels) {
                     Ok(channels) => drop(running.spawn(channels.watch_primary(primary.clone()))),
                     Err(error) => return tracing::error!(%error, "the notification settings are invalid"),
@@ -140,7 +151,9 @@ impl Services {
         let is_name = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
         let lengths = if entered.kind.is_named() { 1..=32 } else { 0..=0 };
         if !lengths.contains(&entered.name.len()) || !entered.name.chars().all(is_name) {
-            return Err(usage("name: only a webhook or broker has one, of 1 to 32 letters, digits, - and _"));
+            return Err(usage(
+                "name: use 1 to 32 letters, digits, - and _ for a webhook or broker, and none otherwise",
+            ));
         }
         let old = self.stored.iter().map(|(service, _)| service).find(|old| old.title() == entered.title());
         if old.is_none() && self.stored.len() >= MAX_SERVICES {
@@ -176,8 +189,11 @@ impl Services {
         let new = if is_removal { None } else { Some(self.prepare(entered, untested).await?) };
         let own = new.as_ref().map(|(_, section)| section.sections.clone()).unwrap_or_default();
         let all = self.sections(&title).joined(own.clone()).unwrap_or_default().channels;
-        let before = self.sections(FROM_FILE).channels;
-        let channels = if all == before { None } else { Some(Channels::of(&all)?.open(ward).await?) };
+        let channels = if all == self.sections(FROM_FILE).channels {
+            None
+        } else {
+            Some(Channels::of(&all)?.open(ward).await?)
+        };
         kept.extend(new.iter().map(|(service, _)| service.clone()));
         let what = format!("the settings for {title}{}", if is_removal { " by removing them" } else { "" });
         ward.save_setting(kept, what, by).await?;
@@ -186,14 +202,17 @@ impl Services {
             channels.announce(ward);
             running.spawn(channels.run(Arc::clone(api), false));
         }
-        let mut unused = brokers.remove(&title).await;
+        brokers.remove(&title).await;
         // The old section's files may be closed only now that its tasks have stopped.
-        self.stored.retain(|(old, _)| old.title() != title);
+        let (old, _) = self.stored.extract_if(.., |(old, _)| old.title() == title).next().unzip();
         self.stored.extend(new.map(|(service, section)| (service, Ok(section))));
-        let readers = brokers.add(&title, Brokers::of(&own.mqtt)?).await?;
-        unused.extend(before.webhook_readers());
-        unused
-            .retain(|reader| !readers.contains(reader) && all.webhook_readers().all(|used| used != *reader));
+        brokers.add(&title, Brokers::of(&own.mqtt)?).await?;
+        let mut unused = old
+            .and_then(|old| Section::of(&old, None).ok())
+            .map(|old| old.sections.readers())
+            .unwrap_or_default();
+        let used = self.sections(FROM_FILE).readers();
+        unused.retain(|reader| !used.contains(reader));
         // An abandoned cursor would hold back the archiving of the journal.
         Ok(ward
             .store()

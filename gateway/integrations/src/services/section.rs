@@ -14,9 +14,9 @@ use serde::Serialize;
 use serde_json::{Value, from_value, json};
 
 use crate::{
-    channel_settings::ChannelSettings,
+    channel_settings::{ChannelSettings, webhook_reader},
     channels::Channels,
-    mqtt::settings::{Brokers, MqttSettings},
+    mqtt::settings::{Broker, Brokers, MqttSettings},
 };
 
 /// The stored values that a section reads from a file, each with the section's key.
@@ -55,6 +55,13 @@ impl Sections {
         self.channels.webhooks.extend(other.channels.webhooks);
         self.mqtt.extend(other.mqtt);
         Some(self)
+    }
+
+    /// The names under which the store saves the cursors of the webhooks and publishers.
+    pub(super) fn readers(&self) -> Vec<String> {
+        let publishing = Brokers::of(&self.mqtt).unwrap_or_default().publishing;
+        let webhooks = self.channels.webhooks.iter().map(|webhook| webhook_reader(&webhook.name));
+        webhooks.chain(publishing.iter().map(Broker::reader)).collect()
     }
 
     /// The sections in the form of stored settings, for display.

@@ -122,6 +122,8 @@ impl Request {
                 | Self::ProvisionReset { .. }
                 | Self::FactoryReset { .. }
                 | Self::ConfirmErasure { .. }
+                | Self::ConfigureService { values: None, .. }
+                | Self::ConfigureNetwork { lan: false, .. }
                 | Self::Web { network: Some(false), .. }
         )
     }

@@ -145,6 +145,11 @@ async fn closed_alarms_of_the_wrong_patient_call_once_per_condition() {
     bed.accept_calls();
     bed.ward.pairing().revoke_wrong_patient(&BODY.to_string(), None, None, &by()).await.unwrap_err();
     assert_eq!(high(&bed).await, [], "a repeated mark calls no one");
+    let number = bed.ward.admissions().record(&id("P001"), None).await.unwrap().entries[0].number;
+    bed.ward.admissions().withdraw_entry(&id("P001"), number, &by()).await.unwrap();
+    bed.wait(60);
+    bed.ward.pairing().revoke_wrong_patient(&BODY.to_string(), None, None, &by()).await.unwrap();
+    assert_eq!(high(&bed).await, [(last, Some(Latch::WrongPatient), None)], "a new mark calls again");
 }
 
 /// Stores a sample with this heart rate, and evaluates it.

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, ops::RangeInclusive};
 
-use alarms::{Condition, Coverage, Latch, Sign};
+use alarms::{Alarm, Condition, Coverage, Latch, Sign};
 use gateway_model::{actor::Actor, news2::Total, person::Person};
 use gateway_store::exclusions::Exclusions;
 use protocol::{
@@ -181,6 +181,23 @@ impl Monitor {
                     .for_each(|monitoring| monitoring.spots.remove(device));
             }
         });
+    }
+
+    /// Reopens closed alarms that came from another person. They still show the name of a discharged patient.
+    pub(crate) fn reopen_for_wearer(
+        &mut self,
+        person: Option<Person>,
+        closed: Vec<Alarm>,
+        marked: UnixMillis,
+        by: &Actor,
+        now: Now,
+    ) {
+        self.departed.extend(
+            person
+                .filter(|person| person.discharged.is_some())
+                .map(|person| (person.patient.clone(), person)),
+        );
+        self.alarms.reopen_for_wearer(closed, marked, &by.to_string(), now);
     }
 
     /// Undoes [`Self::disown`]. NEWS2 stays at its alarm's value until staff have observed every parameter again.
