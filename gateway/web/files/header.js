@@ -74,7 +74,7 @@ function changeOwnPin() {
     await ask("change_own_pin", { old, new: pin });
     // The old session ends with the old PIN.
     await call("/enter", { name: me.name, pin });
-    sessionStorage.setItem(NOTICE, t("pin.own.done"));
+    globalThis.sessionStorage.setItem(NOTICE, t("pin.own.done"));
     location.reload();
   }, t("pin.own.hint"));
 }

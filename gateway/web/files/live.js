@@ -82,7 +82,27 @@ export function subscribe(callback) {
 /** @param {unknown} entry */
 const publish = (entry) => subscribers.forEach((callback) => callback(entry));
 
-function changed() {
+/** Counts the changes that can affect any bed, including each passing second. */
+let revision = 0;
+
+/**
+ * Wraps the drawing of one bed, so that new values of other beds do not repeat it.
+ * @template {unknown[]} Inputs
+ * @param {(...inputs: Inputs) => void} draw
+ */
+export function whenChanged(draw) {
+  /** @type {unknown[]} */
+  let drawn = [];
+  return (/** @type {Inputs} */ ...inputs) => {
+    const state = [revision, ...inputs];
+    if (state.some((one, at) => one !== drawn[at])) draw(...inputs);
+    drawn = state;
+  };
+}
+
+/** @param {boolean} [isOnlyValues] */
+function changed(isOnlyValues = false) {
+  if (!isOnlyValues) revision += 1;
   for (const callback of listeners) callback();
   if (isDrawing) return;
   isDrawing = true;
@@ -120,6 +140,12 @@ export const byPlace = (a, b) => Number(!a.room) - Number(!b.room) || compare(a.
 
 /** Stores the beds in display order. @param {any[]} beds @param {number} sentAt */
 function place(beds, sentAt) {
+  const isInPlace = (/** @type {Place} */ { id, room, name }) => patients.has(id) && patients.get(id)?.room === room && patients.get(id)?.name === name;
+  if (beds.length === patients.size && beds.every(isInPlace)) {
+    // Sorting a large ward every second would delay the screen.
+    for (const bed of beds) patients.set(bed.id, Object.assign(bed, { sentAt }));
+    return;
+  }
   const sorted = beds.map((bed) => ({ ...bed, sentAt })).sort(byPlace);
   patients = new Map(sorted.map((bed) => [bed.id, bed]));
   // Append the id to duplicate patient names.
@@ -188,7 +214,7 @@ function applyEvent(event) {
       publish(event);
       if (isForWard(event)) note({ at: Date.now(), said: event.said, care: event.care, tone: event.tone, patient: event.patient ?? null });
   }
-  changed();
+  changed(event.event === "values");
 }
 
 /** @type {EventSource | null} */

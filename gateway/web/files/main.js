@@ -163,8 +163,8 @@ async function start() {
   monitor(true);
   addEventListener("popstate", () => route());
   route(true);
-  const left = sessionStorage.getItem(NOTICE);
-  sessionStorage.removeItem(NOTICE);
+  const left = globalThis.sessionStorage.getItem(NOTICE);
+  globalThis.sessionStorage.removeItem(NOTICE);
   if (left) notice(left);
   // Renew the session regularly, so that an open page stays signed in.
   setInterval(() => call("/me").catch(() => undefined), 600_000);

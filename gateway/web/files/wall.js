@@ -85,12 +85,14 @@ export function wall(main) {
       const bed = live.patients.get(id);
       if (bed) drawTile(bed, cardiac.includes(id), hasTrends);
     }
+    list.classList.toggle("detailed", [...tiles.values()].some(({ isDetailed }) => isDetailed()));
     point();
   };
   /** Points to the beds with urgent alarms that are scrolled out of view. */
   const point = () => {
     const urgent = live.calls.alarms.filter(isUrgent).filter(({ patient }, at, all) => all.findIndex((first) => first.patient === patient) === at);
-    const top = Math.max(0, ...[...document.querySelectorAll(".above, .above > .alarm-line")].map((part) => part.getBoundingClientRect().bottom));
+    // Measuring forces a layout, which a ward without urgent alarms does not need.
+    const top = urgent.length === 0 ? 0 : Math.max(0, ...[...document.querySelectorAll(".above, .above > .alarm-line")].map((part) => part.getBoundingClientRect().bottom));
     const unseen = urgent.flatMap((alarm) => {
       const { patient, priority } = alarm;
       const box = tiles.get(patient ?? "")?.element.getBoundingClientRect();
@@ -186,6 +188,7 @@ function tile(id, resized) {
     blood.hidden = !both.textContent;
     further.hidden = blood.hidden && !unusual.textContent;
     waves.hidden = hasNoSignals(id) || bed.without === "no_wearable";
+    element.classList.toggle("trends", hasRoom && bed.without !== "no_wearable" && canvas.hidden && signal.hidden);
     // The "no name" label shares its space with alarm text, which takes priority.
     nameless.hidden = !wantsName(bed) || needs(bed).length > 0 || question(bed) !== "";
   }
@@ -218,22 +221,21 @@ function tile(id, resized) {
       shown.element.title = why;
       shown.off.hidden = !bed.no_alarm?.includes(sign.limit);
     });
-    const [all, old] = [needs(bed), oldest(bed)];
+    const [all, old, isChosen] = [needs(bed), oldest(bed), chosen().includes(id)];
     element.dataset["rank"] = rank(bed) ?? "";
     element.dataset["priority"] = ["high", "medium", "low"].find((priority) => all.some((one) => one.priority === priority)) ?? "";
     setText(need, [...all.map(({ text }) => text), question(bed), ...(all.length === 0 && nameless.hidden ? missing : [])].filter(Boolean).join(" · "));
     need.title = need.textContent ?? "";
     setText(age, old === null ? "" : duration(old));
-    signal.hidden = !showSignal(chosen().includes(id) ? bed : undefined);
+    signal.hidden = !showSignal(isChosen ? bed : undefined);
     const link = originOf(bed);
     setText(origin, link && [hasOnlyTemperature(bed) ? t("only_temperature.short") : !hasMqttMonitor(bed) && "TEMP", !signal.hidden && t("pulse_signal"), link].filter(Boolean).join(" · "));
-    const device = isCardiac || chosen().includes(id) ? heartDevice(bed) : undefined;
-    waves.setAttribute("aria-pressed", String(chosen().includes(id)));
+    const device = isCardiac || isChosen ? heartDevice(bed) : undefined;
+    waves.setAttribute("aria-pressed", String(isChosen));
     canvas.hidden = device === undefined;
-    element.classList.toggle("trends", hasTrends && bed.without !== "no_wearable");
     if (device === shown?.device) return;
     shown?.end();
     shown = device === undefined ? null : { device, end: sweep(device, canvas) };
   }
-  return { element, draw, notesHeight: () => notesHeight, end: () => [shown?.end(), showSignal(undefined), growth.disconnect()] };
+  return { element, draw: live.whenChanged(draw), notesHeight: () => notesHeight, isDetailed: () => !further.hidden && origin.hasChildNodes(), end: () => [shown?.end(), showSignal(undefined), growth.disconnect()] };
 }

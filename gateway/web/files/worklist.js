@@ -15,7 +15,7 @@ import { duration, moment, t } from "./words.js";
 /** @import { Alarm, Patient } from "./types.js" */
 
 /** The number of rows that are added at a time. */
-const PAGE = 60;
+const PAGE = 30;
 /** Observations count as due this many milliseconds in advance. */
 const DUE_SOON_MS = 15 * 60_000;
 
@@ -23,7 +23,7 @@ const DUE_SOON_MS = 15 * 60_000;
 const isDue = ({ news2 }) => Boolean(news2 && (news2.due.length > 0 || (news2.next && Date.parse(news2.next) - Date.now() < DUE_SOON_MS)));
 
 /** Lower-case text without accents, for searching. @param {string} text */
-const folded = (text) => text.normalize("NFD").replace(/\p{M}/gu, "").toLowerCase();
+const folded = (text) => (/[^ -~]/.test(text) ? text.normalize("NFD").replace(/\p{M}/gu, "") : text).toLowerCase();
 
 /**
  * Sorts beds by acuity: high and medium alarms in the gateway's order, then NEWS2, then other work. Ties keep their order.
@@ -98,7 +98,7 @@ function row({ id }) {
     showMonitoring(notes, { ...bed, spot: spots }, true);
     setText(due, [blood && `${t("pressure.short")} ${blood}`, originOf(bed), tasks(bed)].filter(Boolean).join(" · "));
   };
-  return { element, draw };
+  return { element, draw: live.whenChanged(draw) };
 }
 
 /** @param {HTMLElement} main */
