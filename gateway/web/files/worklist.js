@@ -16,6 +16,8 @@ import { duration, moment, t } from "./words.js";
 
 /** The number of rows that are added at a time. */
 const PAGE = 30;
+/** The number of rows with which a search begins, so that typing stays quick. */
+const FIRST_MATCHES = 12;
 /** Observations count as due this many milliseconds in advance. */
 const DUE_SOON_MS = 15 * 60_000;
 
@@ -111,7 +113,7 @@ export function worklist(main) {
   }
   /** @param {string} chosen */
   const choose = (chosen) => {
-    [filter, limit] = [chosen, PAGE];
+    [filter, limit] = [chosen, search.value ? FIRST_MATCHES : PAGE];
     draw();
   };
   const search = h("input", { type: "search", "aria-label": t("worklist.search"), placeholder: t("worklist.search"), oninput: () => choose(filter) });
@@ -120,8 +122,8 @@ export function worklist(main) {
   const more = h("button", { type: "button", onclick: () => { limit += PAGE; draw(); } });
   const [body, why, add] = [h("tbody"), h("span"), h("button", { class: "main", onclick: admit }, t("admit"))];
   const [warnings, departed] = [h("ul", { class: "worries" }), departedAlarms()];
-  const heads = [t("patient"), t("news2"), ...SIGNS.map(({ label }) => label), t("worklist.age"), t("worklist.next")];
-  const table = h("table", { class: "worklist" }, h("thead", {}, h("tr", {}, heads.map((head) => h("th", { scope: "col" }, head)))), body);
+  const heads = [["who", t("patient")], ["number", t("news2")], ...SIGNS.map(({ label }) => ["number", label]), ["when", t("worklist.age")], ["", t("worklist.next")]];
+  const table = h("table", { class: "worklist" }, h("thead", {}, h("tr", {}, heads.map(([look, head]) => h("th", { scope: "col", class: look && `column-${look}` }, head)))), body);
   const empty = h("p", { class: "empty" }, why, " ", add);
   fill(main, h("div", { class: "toolbar" }, h("h1", {}, t("part.worklist")), search, h("div", { class: "segments", role: "group", "aria-label": t("worklist.show") }, buttons)),
     warnings, departed.element, outside, table, empty, more);
