@@ -200,7 +200,7 @@ pub fn is_unknown_field(stop: &ExitError, field: &str) -> bool {
 
 /// Whether an older gateway rejected a request because it lacks the operation.
 pub(crate) fn is_unknown_operation(stop: &ExitError) -> bool {
-    stop.to_string().strip_prefix("no request: ").is_some_and(|why| why.starts_with("unknown variant"))
+    stop.to_string().contains("unknown variant")
 }
 
 impl Client {

@@ -138,9 +138,12 @@ export const compare = new Intl.Collator(undefined, { numeric: true }).compare;
 /** Orders beds by room, name and id, so that alarms never move a bed. @param {Place} a @param {Place} b */
 export const byPlace = (a, b) => Number(!a.room) - Number(!b.room) || compare(a.room ?? "", b.room ?? "") || compare(a.name ?? a.id, b.name ?? b.id) || compare(a.id, b.id);
 
+/** The rooms and names by which the beds were last sorted. Live values may bring newer ones first. @type {Map<string, Place>} */
+let placed = new Map();
+
 /** Stores the beds in display order. @param {any[]} beds @param {number} sentAt */
 function place(beds, sentAt) {
-  const isInPlace = (/** @type {Place} */ { id, room, name }) => patients.has(id) && patients.get(id)?.room === room && patients.get(id)?.name === name;
+  const isInPlace = (/** @type {Place} */ { id, room, name }) => placed.has(id) && placed.get(id)?.room === room && placed.get(id)?.name === name;
   if (beds.length === patients.size && beds.every(isInPlace)) {
     // Sorting a large ward every second would delay the screen.
     for (const bed of beds) patients.set(bed.id, Object.assign(bed, { sentAt }));
@@ -148,6 +151,7 @@ function place(beds, sentAt) {
   }
   const sorted = beds.map((bed) => ({ ...bed, sentAt })).sort(byPlace);
   patients = new Map(sorted.map((bed) => [bed.id, bed]));
+  placed = new Map(sorted.map(({ id, room, name }) => [id, { id, room, name }]));
   // Append the id to duplicate patient names.
   /** @type {Map<string, number>} */
   const counts = new Map();
