@@ -305,7 +305,7 @@ test("Devices revokes a lost device and lists patients without one", async () =>
 test("Add device recognises a provisioning code, and a batch provisions and labels its devices", async () => {
   const { id } = JSON.parse(ward.ask("patient", "add", "Patient Z", "--room", "26", "--json"));
   ward.ask("duty", "nurse", "on");
-  const [single, listed] = [await wearable("W26"), await wearable("W27")];
+  const [single, listed] = [await wearable("W26", ward.env), await wearable("W27", ward.env)];
   const add = async (role) => {
     const page = await phone(role, {}, `/bed/${id}/devices`);
     await press(page, "Add device");
