@@ -230,7 +230,7 @@ impl Gateway {
                 [patients_address, wearables_address].map(Mover::new);
             let (shared, closes) = (Arc::clone(&context), closed.clone());
             gateway.spawn_essential("the patient listener", async move {
-                patients.serve(shared, closes, &mut moves).await;
+                patients.serve_movable(shared, closes, &mut moves).await;
             });
             gateway.spawn_essential(
                 "the network settings task",

@@ -68,24 +68,15 @@ impl Plan {
     pub fn usual(number: usize) -> anyhow::Result<Self> {
         let index = number.saturating_sub(1);
         let scenario = match index % 16 {
-            2 => Scenario::load("desaturation")?,
-            7 => Scenario::load("finger-off")?,
-            12 => Scenario::load("fever")?,
-            _ => {
-                // The recording's heart rate is about 100 /min, so patients at rest play it more slowly.
-                let (Scenario { name, title, .. }, percent) = (Scenario::default(), 66 + index * 7 % 19);
-                let timeline = format!("[[timeline]]\nat = 0\ndo = 'heart-rate {percent}'");
-                Scenario::parse(
-                    name,
-                    &format!("format = 'vitalward-scenario 1'\ntitle = '{title}'\n{timeline}"),
-                    Path::new(""),
-                )?
-            }
+            2 => "desaturation",
+            7 => "finger-off",
+            12 => "fever",
+            _ => "normal",
         };
         Ok(Self {
             patient: format!("P{number:03}").parse()?,
             wearable: format!("W{number:03}").parse()?,
-            scenario,
+            scenario: Scenario::load(scenario)?,
             seed: number as u64,
             reading: Duration::from_millis(500 + 300 * (index % 4) as u64),
         })

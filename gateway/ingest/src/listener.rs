@@ -66,8 +66,20 @@ impl Mover {
 
 impl Port {
     /// Accepts connections until `closing` becomes true, then continues to serve the open ones. Dropping the future
-    /// aborts their tasks. They survive a move to another address. Returns if the port cannot be opened again.
-    pub async fn serve(self, context: Arc<Context>, mut closing: watch::Receiver<bool>, moves: &mut Moves) {
+    /// aborts their tasks.
+    pub async fn serve(self, context: Arc<Context>, closing: watch::Receiver<bool>) {
+        let Ok(address) = self.listener.local_addr() else { return };
+        self.serve_movable(context, closing, &mut Mover::new(address).1).await;
+    }
+
+    /// Like [`Self::serve`], and moves to another address when asked to. Open connections survive that. Returns if the
+    /// port cannot be opened again.
+    pub async fn serve_movable(
+        self,
+        context: Arc<Context>,
+        mut closing: watch::Receiver<bool>,
+        moves: &mut Moves,
+    ) {
         let Self { listener, kind, tls } = self;
         let mut listener = Some(listener);
         let acceptor = tls.map(TlsAcceptor::from);
@@ -212,7 +224,7 @@ pub async fn serve_wearables(
         tokio::select! {
             biased;
             true = async { standing.wait_for(|now| now.step == SyncState::Refused).await.is_ok() } => {}
-            () = port.serve(Arc::clone(&context), closing.clone(), &mut moves) => return,
+            () = port.serve_movable(Arc::clone(&context), closing.clone(), &mut moves) => return,
         }
         standing.wait_for(|now| now.step != SyncState::Refused).await.map(drop).ok();
         let address = moves.address;
@@ -262,7 +274,7 @@ mod tests {
         closed: watch::Receiver<bool>,
     ) -> (Mover, tokio::task::JoinHandle<()>) {
         let (mover, mut moves) = Mover::new(port.listener.local_addr().unwrap());
-        (mover, tokio::spawn(async move { port.serve(context, closed, &mut moves).await }))
+        (mover, tokio::spawn(async move { port.serve_movable(context, closed, &mut moves).await }))
     }
 
     #[tokio::test]
