@@ -84,6 +84,7 @@ impl Alarms {
             self.ended.retain(|_, ended| ended.number != alarm.number);
             alarm.resume(now);
             alarm.gone.get_or_insert_with(|| Moment::of(now));
+            // Escalation starts again. Clearing the last published stage makes the first call a new one.
             (alarm.latch, alarm.call, alarm.told) = (Some(Latch::WrongPatient), Escalation::new(now), None);
             // External journal readers expect `began` after `ended`.
             let step = Step::Interrupted { reason: Latch::WrongPatient, by: Some(by.to_owned()) };

@@ -154,6 +154,7 @@ fn central_shows_alarms_without_names_or_erased_patients() {
     // The mark extends to the next pairing, because the device uploads what it measured while revoked.
     north.ward.pair_wearable("W2", "P002", &["--speed", "0", "--samples", "1"]).end();
     north.until("the new readings count", || (readings("P002") > 0).then_some(()));
+    // The marked period must end at the journal event in which the device was paired again.
     let extended = "SELECT count(*) FROM wrong_patient JOIN journal ON time = until AND happening ->> 'step' = 'enrolled'";
     north.until("the mark is extended", || (region.number(extended) == 1).then_some(()));
     let new = readings("P002");
