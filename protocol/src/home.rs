@@ -170,14 +170,15 @@ pub struct Dated {
 }
 
 impl HomeReading {
-    /// When the reading was taken. If the phone's clock has changed, one of its two times is right. The earlier possible
-    /// one counts, so that a reading never looks newer than it is.
+    /// When the reading was taken. If the phone's clock has changed, one of its two times is right. If both are
+    /// possible, an abnormal reading gets the later and a normal one the earlier, so that the doubt hides no danger.
     #[must_use]
-    pub fn taken(&self, now: UnixMillis) -> UnixMillis {
+    pub fn taken(&self, now: UnixMillis, is_abnormal: bool) -> UnixMillis {
         let by_age = UnixMillis(now.0.saturating_sub(self.age_ms));
         let possible = self.dated.and_then(|Dated { earliest, estimate }| {
             let estimate = Some(estimate).filter(|time| now.0.saturating_sub(time.0) <= OLDEST_ESTIMATE_MS);
-            estimate.into_iter().chain([by_age]).filter(|time| (earliest..=now).contains(time)).min()
+            let times = estimate.into_iter().chain([by_age]).filter(|time| (earliest..=now).contains(time));
+            if is_abnormal { times.max() } else { times.min() }
         });
         possible.unwrap_or(by_age)
     }

@@ -136,13 +136,14 @@ fn changing_the_phones_clock_does_not_misdate_a_reading() {
         app.act(json!({"typed": {"texts": {"spo2": "97"}, "is_imperial": false}}), &[]);
         app.confirm();
         app.reload();
-        let taken = app.home.next_upload(at(upload * HOUR)).unwrap().0[0].taken(UnixMillis(NOW + 2 * HOUR));
+        let taken =
+            app.home.next_upload(at(upload * HOUR)).unwrap().0[0].taken(UnixMillis(NOW + 2 * HOUR), false);
         assert_eq!(taken.0, NOW + HOUR, "{reading} {upload}");
         let corrected = UnixMillis(NOW + 9_000 * HOUR);
         let taken = app.home.unsent().next().unwrap().taken.0 - NOW;
         app.home.lost();
         assert_eq!(
-            app.home.next_upload(at(taken)).unwrap().0[0].taken(corrected),
+            app.home.next_upload(at(taken)).unwrap().0[0].taken(corrected, false),
             corrected,
             "gateway's clock"
         );

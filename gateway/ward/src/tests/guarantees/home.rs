@@ -438,3 +438,18 @@ async fn single_reading_covers_no_later_episode_of_a_former_primary() {
     let is_covered = |alarm| ::alarms::ForeignAlarm::of(&alarm).is_covered_by(&single, true);
     assert_eq!([single.clone(), first(&scene)].map(is_covered), [true, false]);
 }
+
+#[tokio::test]
+async fn reading_with_two_possible_times_hides_no_danger() {
+    for (certain, doubtful) in [(WELL, SHOCK), (SHOCK, WELL)] {
+        let mut scene = Scene::at_home().await;
+        let earliest = scene.ward.now().wall;
+        scene.skip(6 * HOUR);
+        scene.measure(HOUR, certain).await;
+        let mut upload = scene.reading(0, doubtful);
+        upload.0[0].dated = Some(protocol::home::Dated { earliest, estimate: earliest });
+        scene.deliver(&upload).await;
+        let counted = scene.ward.state().monitor.cuff_pressure(&id("P001"), scene.ward.now().wall);
+        assert_eq!(counted.map(::alarms::Level::to_f64), Some(60.0));
+    }
+}
