@@ -44,6 +44,12 @@ pub(crate) enum Sensor {
     ArterialLine,
 }
 
+/// Whether a value comes from an arterial line.
+#[must_use]
+pub fn is_arterial(quantity: &Quantity) -> bool {
+    quantity.reading.is_ok_and(|measured| measured.method == Method::ARTERIAL_LINE)
+}
+
 impl Alarm {
     /// Keeps the worse of a value and the worst so far, with its sensor.
     pub(crate) fn note_worst(&mut self, value: Option<Level>, sensor: Option<Sensor>) {
@@ -168,9 +174,7 @@ impl Channels {
                 }
                 place => place,
             };
-            let is_line = sign.is_pressure()
-                && quantity.reading.is_ok_and(|measured| measured.method == Method::ARTERIAL_LINE);
-            let sensor = is_line.then_some(Sensor::ArterialLine);
+            let sensor = (sign.is_pressure() && is_arterial(quantity)).then_some(Sensor::ArterialLine);
             let Some(channel) = self.of_sensor(sign, sensor) else { continue };
             let is_normal = is_ordinary
                 && channel.impossible.is_empty()

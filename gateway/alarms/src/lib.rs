@@ -48,6 +48,7 @@ use thiserror::Error;
 use self::{alarm::MAX_HISTORY, channel::Sensor, deterioration::Baseline, dwell::Timer};
 pub use self::{
     alarm::{Alarm, Change, ENTERED_WITHIN, Finding, Latch, State, Step},
+    channel::is_arterial,
     condition::{Condition, Priority},
     coverage::Coverage,
     escalation::{Escalation, EscalationStage, EscalationTimes, Moment, Reminders},

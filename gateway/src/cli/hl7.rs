@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::Subcommand;
 use gateway_console::table::wide_table;
 use gateway_model::{exit, request::operations as op, text::duration, view::Hl7MonitorView};
-use hl7::{Bed, CodeMap, KnownSigns, Mapping, Message, Mode, mllp};
+use hl7::{Bed, CodeMap, Mapping, Message, Mode, mllp};
 use host::{
     exit::{Exit, ExitError},
     file,
@@ -178,9 +178,7 @@ fn describe_bed(bed: &Bed) -> Value {
     let alarms = bed.alarms.iter().map(|one| {
         json!({"name": one.name, "active": one.is_active, "priority": one.priority, "technical": one.is_technical, "raised": one.is_urgent()})
     });
-    let mut known = KnownSigns::default();
-    known.add(&bed.observations);
-    let unmapped = bed.observations.iter().filter(|one| known.may_miss(one)).map(|one| &one.label);
+    let unmapped = bed.possible_vital_signs().map(|one| &one.label);
     json!({
         "location": bed.location,
         "equipment": bed.equipment,

@@ -54,6 +54,9 @@ test("a monitor is added in the browser, and a contradicting id needs a decision
     await page.waitForTimeout(50);
   }
   await page.getByText("ART 120/70").waitFor();
+  await page.getByText("BP 60/30!").waitFor();
+  assert.equal(await page.getByText("120/70", { exact: true }).getAttribute("data-alarm"), "", "only the cuff is in alarm");
+  await page.screenshot({ path: join(pictures, "hl7-cuff-and-line.png") });
   assert.match(ward.ask("vitals", "P001"), /arterial line/);
   assert.deepEqual(pageErrors, []);
 });

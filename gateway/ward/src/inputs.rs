@@ -142,6 +142,13 @@ impl Feed {
         }
     }
 
+    /// Reports that the source measures continuously. Its silence then raises an alarm, even before it has sent a series.
+    pub fn expect_continuous(&self) {
+        if !self.is_revoked() {
+            self.seat.ward.state().monitor.expect_continuous(self.patient(), self.device);
+        }
+    }
+
     /// Reports that one of the source's own high-priority alarms is active or has ended.
     pub fn relay_alarm(&self, name: &str, is_active: bool) {
         if !self.is_revoked() {

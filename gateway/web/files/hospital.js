@@ -13,22 +13,30 @@ const PRESSURES = ["systolic pressure", "diastolic pressure"];
 /** @param {Patient} bed @param {string} name */
 const quantity = (bed, name) => current(bed).find((reading) => reading.quantity.name === name)?.quantity;
 
+/** @param {Patient["readings"]} readings */
+const hasLine = (readings) => readings.some((reading) => reading.quantity.method === "arterial line");
+
 /**
  * A bed's blood pressure: `120/80`, `--` if stale, or empty if never received or shown as a spot reading.
  * @param {Patient | undefined} bed
  */
 export function pressure(bed) {
   if (!bed?.readings.some((reading) => PRESSURES.includes(reading.quantity.name))) return "";
-  if (bed.spot?.some(({ sign, by }) => sign === "systolic" && !by)) return "";
+  if (!hasLine(current(bed)) && bed.spot?.some(({ sign, by }) => sign === "systolic" && !by)) return "";
   return PRESSURES.map((name) => quantity(bed, name)?.value?.toFixed(0) ?? "--").join("/").replace("--/--", "--");
 }
 
 /** The label for a bed's live pressure, `ART` for an arterial line. @param {Patient | undefined} bed */
-export const pressureLabel = (bed) => (bed?.readings.some((reading) => reading.quantity.method === "arterial line") ? "ART" : t("pressure.short"));
+export const pressureLabel = (bed) => (bed && hasLine(bed.readings) ? "ART" : t("pressure.short"));
 
-/** The most urgent alarm state of a bed's systolic, diastolic and mean pressure. @param {Patient | undefined} bed */
+/**
+ * The most urgent alarm state of a bed's live pressure. A normal arterial line is not marked for a cuff's alarm.
+ * @param {Patient | undefined} bed
+ */
 export function pressureAlarm(bed) {
-  const states = /** @type {const} */ (["systolic", "diastolic", "mean_pressure"]).map((limit) => alarmOf(bed, { limit }));
+  const signs = /** @type {const} */ (["systolic", "diastolic", "mean_pressure"]);
+  const isCuffAbnormal = bed?.spot?.some(({ sign, by, beyond }) => beyond && !by && signs.some((one) => one === sign));
+  const states = signs.filter((sign) => !isCuffAbnormal || bed?.beyond?.includes(sign)).map((limit) => alarmOf(bed, { limit }));
   return ["high", "medium", "beyond"].find((state) => states.some((one) => one === state)) ?? "";
 }
 

@@ -84,6 +84,14 @@ impl Bed {
         groups
     }
 
+    /// Whether the bed has an ECG or oximeter value that is not marked as a spot measurement.
+    #[must_use]
+    pub fn is_monitored(&self) -> bool {
+        let mut continuous = self.observations.iter().filter(|one| one.mode == Mode::Continuous);
+        let signs = [KnownQuantity::HEART_RATE, KnownQuantity::PULSE_RATE, KnownQuantity::SPO2];
+        continuous.any(|one| one.known.is_some_and(|known| signs.contains(known)))
+    }
+
     /// The time of the newest continuous vital sign, which is when a live message was measured. A time well after the
     /// message's own is a mistake, and must not make the other values look old.
     #[must_use]

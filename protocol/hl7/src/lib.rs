@@ -24,5 +24,4 @@ pub use self::{
     message::{Bed, Header, Message, Rejection, normalised_id},
     observation::{Observation, Refused},
     time::{SenderClock, Time},
-    unmapped::KnownSigns,
 };

@@ -4,18 +4,19 @@ use std::ops::RangeInclusive;
 
 use protocol::vitals::{Code, KnownQuantity as Known};
 
-use crate::{Mode, Observation};
+use crate::{Bed, Observation};
 
 /// The unit of an unknown code that came without one.
 const NO_UNIT: &str = "{}";
 
-/// The quantities that provide a vital sign, a unit of it, and its usual and dangerous values in that unit.
+/// The quantities that provide a vital sign, a unit of it, and its usual and dangerous values in that unit. No other
+/// value replaces a pressure, because a known cuff value may be an old one, and a line needs its own alarms.
 const SIGNS: [(&[Known], &str, RangeInclusive<f64>); 7] = [
     (&[Known::HEART_RATE, Known::PULSE_RATE], "/min", 20.0..=300.0),
     (&[Known::RESPIRATION], "/min", 4.0..=60.0),
     (&[Known::SPO2], "%", 50.0..=100.0),
-    (&[Known::SYSTOLIC], "mm[Hg]", 30.0..=300.0),
-    (&[Known::SYSTOLIC], "kPa", 4.0..=40.0),
+    (&[], "mm[Hg]", 30.0..=300.0),
+    (&[], "kPa", 4.0..=40.0),
     (&[Known::BODY_TEMPERATURE, Known::SKIN_TEMPERATURE], "Cel", 25.0..=45.0),
     (&[Known::BODY_TEMPERATURE, Known::SKIN_TEMPERATURE], "[degF]", 77.0..=113.0),
 ];
@@ -32,31 +33,19 @@ pub(crate) fn may_be_pressure(text: &str) -> bool {
     matches!((numbers.next(), numbers.next()), (Some(Ok(upper @ 30..=300)), Some(Ok(lower))) if lower < upper)
 }
 
-/// The vital signs that one monitor has sent under known codes.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct KnownSigns([bool; SIGNS.len()]);
-
-impl KnownSigns {
-    /// Notes a message's known codes. An arterial line does not count, because a cuff beside it needs its own alarms.
-    pub fn add(&mut self, observations: &[Observation]) {
-        for (is_known, (quantities, ..)) in self.0.iter_mut().zip(&SIGNS).filter(|(is_known, _)| !**is_known)
-        {
-            let mut known =
-                observations.iter().filter(|one| one.mode != Mode::Arterial).filter_map(|one| one.known);
-            *is_known = known.any(|known| quantities.contains(known));
-        }
-    }
-
-    /// Whether a value under a vendor's code could be one of the other vital signs.
-    #[must_use]
-    pub fn may_miss(self, one: &Observation) -> bool {
-        let fits = |(_, unit, range): &(_, &str, RangeInclusive<f64>)| {
-            [*unit, NO_UNIT].contains(&one.unit.as_str())
-                && one.value.is_some_and(|value| range.contains(&value.to_f64()))
+impl Bed {
+    /// The values under a vendor's code that could be a vital sign which this message does not provide otherwise.
+    pub fn possible_vital_signs(&self) -> impl Iterator<Item = &Observation> {
+        let is_provided = |quantities: &[Known]| {
+            self.observations.iter().filter_map(|one| one.known).any(|known| quantities.contains(known))
         };
-        one.known.is_none()
-            && !one.is_declared
-            && is_vendors(&one.code)
-            && SIGNS.iter().zip(self.0).any(|(sign, is_known)| !is_known && fits(sign))
+        let undeclared = self.observations.iter().filter(|one| one.known.is_none() && !one.is_declared);
+        undeclared.filter(|one| is_vendors(&one.code)).filter(move |one| {
+            SIGNS.iter().any(|(quantities, unit, range)| {
+                [*unit, NO_UNIT].contains(&one.unit.as_str())
+                    && one.value.is_some_and(|value| range.contains(&value.to_f64()))
+                    && !is_provided(quantities)
+            })
+        })
     }
 }

@@ -58,6 +58,9 @@ struct PeerSettings {
     /// Use the peer's times without correcting its clock, so that delayed values keep their age. Default: `false`.
     #[serde(default)]
     trust_clock: bool,
+    /// The peer's devices take spot checks, so their silence raises no `no data` alarm. Default: `false`.
+    #[serde(default)]
+    spot_checks: bool,
     /// Requires mutual TLS, with a client certificate that this CA has signed (PEM).
     ca: Option<PathBuf>,
     /// The peer's own observation ids with their MDC codes, and with their units if the peer omits them, such as
@@ -117,7 +120,7 @@ impl Hl7Settings {
     }
 
     fn validate(&self, peer: &PeerSettings) -> Result<Allowed, String> {
-        let PeerSettings { name, address, interval, zone, trust_clock, ca, codes } = peer;
+        let PeerSettings { name, address, interval, zone, trust_clock, spot_checks, ca, codes } = peer;
         let network = address.parse().or_else(|_| address.parse::<IpAddr>().map(IpNet::from));
         let network =
             network.map_err(|_| "address must be an IP address or a network, such as 10.0.4.0/24")?;
@@ -141,6 +144,7 @@ impl Hl7Settings {
             cadence,
             is_authenticated: tls.is_some(),
             trusts_clock: *trust_clock,
+            takes_spot_checks: *spot_checks,
         });
         Ok(Allowed { network: network.trunc(), peer, zone, codes, tls })
     }

@@ -1,7 +1,7 @@
 //! Formats the extra values of MQTT monitors: blood pressure, respiratory and laboratory values, and the anomaly score.
 
 use alarms::Sign;
-use protocol::vitals::KnownQuantity;
+use protocol::{reading::Method, vitals::KnownQuantity};
 
 use super::{Bed, DisplayValue};
 use crate::event::QuantityView;
@@ -66,10 +66,24 @@ impl Bed<'_> {
         self.patient.name.is_none() && self.has_mqtt_monitor()
     }
 
+    /// Whether a device's last cuff measurement is outside its limits.
+    pub(super) fn has_abnormal_cuff(&self) -> bool {
+        self.patient
+            .monitoring
+            .spot
+            .iter()
+            .any(|spot| spot.by.is_none() && spot.sign.is_pressure() && spot.beyond)
+    }
+
+    /// The current blood pressure. An arterial line's value is not marked for a cuff's alarm.
     pub fn pressure(&self) -> DisplayValue {
-        let mut measured = self.patient.monitoring.spot.iter().filter(|spot| spot.by.is_none());
-        let is_beyond = measured.any(|spot| spot.sign.is_pressure() && spot.beyond)
-            || self.limit_alarm(Sign::is_pressure).is_some();
+        let is_line = self
+            .current()
+            .filter_map(|one| one.quantity.measured())
+            .any(|one| one.method == Method::ARTERIAL_LINE.to_string());
+        let is_in_alarm =
+            if self.has_abnormal_cuff() { !is_line } else { self.limit_alarm(Sign::is_pressure).is_some() };
+        let is_beyond = is_in_alarm || self.patient.beyond.iter().any(|sign| sign.is_pressure());
         DisplayValue { is_beyond, ..pressure(|name| self.quantity(name)) }
     }
 

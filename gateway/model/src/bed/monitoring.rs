@@ -62,9 +62,11 @@ impl Bed<'_> {
     }
 
     /// The BP column: the current pressure, or else the last spot reading, marked `@` unless it is beyond its limit.
+    /// An abnormal cuff pressure takes the place of a normal arterial one.
     pub fn pressure_cell(&self) -> String {
         let current = self.pressure();
-        match self.spot_pressure().filter(|_| current.value.is_none()) {
+        let shows_spot = current.value.is_none() || !current.is_beyond && self.has_abnormal_cuff();
+        match self.spot_pressure().filter(|_| shows_spot) {
             Some((value, is_beyond)) => value + if is_beyond { "!" } else { "@" },
             None => current.short(),
         }

@@ -48,7 +48,8 @@ pub struct PatientView {
     /// The signs whose alarms staff have switched off.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub no_alarm: Vec<Sign>,
-    /// Which of heart rate, SpO2, respiration and temperature are outside their limits, even if not yet in alarm.
+    /// Which of heart rate, SpO2, respiration, temperature and arterial pressures are outside their limits, even if not
+    /// yet in alarm.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub beyond: Vec<Sign>,
     /// When the patient's standby ends, in RFC 3339; null if not on standby.

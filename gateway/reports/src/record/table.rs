@@ -135,9 +135,9 @@ impl<W: Write> Table<W> {
         notes.extend(
             sample.insecure_origin().or_else(|| sample.patient_origin()).map(|origin| origin.to_string()),
         );
-        let is_arterial =
-            |one: &Quantity| one.reading.is_ok_and(|measured| measured.method == Method::ARTERIAL_LINE);
-        notes.extend(sample.quantities.iter().any(is_arterial).then(|| Method::ARTERIAL_LINE.to_string()));
+        notes.extend(
+            sample.quantities.iter().any(alarms::is_arterial).then(|| Method::ARTERIAL_LINE.to_string()),
+        );
         let (rhythm, mut rate) = (Rhythm::of(&sample.quantities).and_then(Result::ok), None);
         for quantity @ Quantity { code, unit, reading } in &sample.quantities {
             let column =

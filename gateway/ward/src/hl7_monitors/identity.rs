@@ -128,6 +128,7 @@ impl Hl7Service<'_> {
                 cadence: Cadence::UNTOLD,
                 is_authenticated: false,
                 trusts_clock: false,
+                takes_spot_checks: false,
             })
         };
         let session = self.session(id, "HL7", &peer.clone().unwrap_or_else(unheard)).await.ok().flatten();

@@ -160,6 +160,9 @@ impl Hl7Service<'_> {
             }
             write.feed.relay_alarm(&alarm.name, alarm.is_urgent());
         }
+        if !peer.takes_spot_checks && bed.is_monitored() {
+            write.feed.expect_continuous();
+        }
         let Some(correction) = correction else {
             // The monitor's clock may have been set back, so the values still raise alarms.
             for Group { quantities, .. } in groups

@@ -22,7 +22,7 @@ use gateway_store::{StoreError, WriteTx};
 use host::{exit::ExitError, lock};
 use protocol::{
     cadence::Cadence,
-    id::{DeviceId, PatientId},
+    id::{ClientId, DeviceId, PatientId},
     time::Monotonic,
 };
 
@@ -50,6 +50,8 @@ pub struct Peer {
     pub is_authenticated: bool,
     /// Whether its times are right, so that a lag is a delay in delivery.
     pub trusts_clock: bool,
+    /// Whether its devices take spot checks without marking them as such.
+    pub takes_spot_checks: bool,
 }
 
 impl<'a> Hl7Service<'a> {
@@ -191,11 +193,26 @@ impl<'a> Hl7Service<'a> {
             loop {
                 // The wait comes first, so that senders can resend what a restart left unacknowledged.
                 tokio::time::sleep(PRUNE_INTERVAL).await;
-                let now = self.ward.now().wall;
-                self.ward.store.write(move |ledger| ledger.prune_hl7_marks(now)).await.ok();
+                self.prune().await.ok();
             }
         };
         tokio::join!(sessions, marks);
+    }
+
+    /// Deletes expired fingerprints, and the values that were still held when their monitor's assignment ended.
+    pub(crate) async fn prune(self) -> Result<(), StoreError> {
+        let holds_values = |(id, one): (&DeviceId, &Monitor)| (!one.identity.held.is_empty()).then_some(*id);
+        let holding: Vec<_> = self.registry().monitors.iter().filter_map(holds_values).collect();
+        let now = self.ward.now().wall;
+        let pruned = self.ward.store.write(move |ledger| {
+            for id in holding {
+                if ledger.client(&ClientId::Wearable(id))?.is_none() {
+                    ledger.reset_hl7_monitor(id)?;
+                }
+            }
+            ledger.prune_hl7_marks(now)
+        });
+        pruned.await
     }
 
     fn end_sessions(self) {

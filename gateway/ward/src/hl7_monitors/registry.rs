@@ -13,7 +13,7 @@ use gateway_model::{
     view::{Hl7MonitorView, UnconfirmedView},
 };
 use gateway_store::hl7::Hl7Monitor;
-use hl7::{Bed, Group, KnownSigns, Observation, Refused, SenderClock};
+use hl7::{Bed, Group, Observation, Refused, SenderClock};
 use protocol::{
     id::{DeviceId, MAX_TEXT_ID, PatientId, WearableName},
     time::Monotonic,
@@ -27,6 +27,8 @@ use crate::{elapsed_ms, inputs::Feed};
 const MAX_MONITORS: usize = 5_000;
 /// The most unknown codes, and refused observations, that are listed for one monitor.
 const MAX_LISTED: usize = 200;
+/// How long an unreadable value is reported. It spans the usual time between two cuff measurements.
+const UNREADABLE_FOR: Duration = Duration::from_mins(65);
 /// A longer lag is a wrong clock, not a delay in delivery.
 pub(super) const LONGEST_DELAY: Duration = Duration::from_hours(24);
 /// A time without seconds may lag by this much although nothing is wrong.
@@ -65,7 +67,6 @@ pub(super) struct Monitor {
     patient_ids: Vec<String>,
     is_simulated: bool,
     unknown: BTreeMap<Code, String>,
-    known_signs: KnownSigns,
     /// The last value under a vendor's code that could be a vital sign.
     last_unmapped: Option<(Monotonic, Box<Observation>)>,
     /// When it last sent each alarm among its observations.
@@ -145,7 +146,6 @@ impl Monitor {
             patient_ids: Vec::new(),
             is_simulated: false,
             unknown: BTreeMap::new(),
-            known_signs: KnownSigns::default(),
             last_unmapped: None,
             mentioned: BTreeMap::new(),
             refused: BTreeMap::new(),
@@ -183,8 +183,7 @@ impl Monitor {
         self.patient_ids.clone_from(&bed.patient_ids);
         let vitals: Vec<_> =
             groups.iter().flat_map(|group| &group.quantities).filter_map(Sign::measured).collect();
-        self.known_signs.add(&bed.observations);
-        let unmapped = bed.observations.iter().find(|one| self.known_signs.may_miss(one));
+        let unmapped = bed.possible_vital_signs().next();
         let has_unmapped = unmapped.is_some();
         if let Some(one) = unmapped {
             self.last_unmapped = Some((now, Box::new(one.clone())));
@@ -197,7 +196,7 @@ impl Monitor {
                 self.unknown.insert(one.code.clone(), one.label.clone());
             }
         }
-        self.refused.retain(|_, (at, _)| now.since(*at) < REMEMBERED);
+        self.refused.retain(|_, (at, _)| now.since(*at) < UNREADABLE_FOR);
         for refused in &bed.refused {
             if self.refused.len() < MAX_LISTED || refused.is_vital_sign && self.refused.len() < 2 * MAX_LISTED
             {
@@ -236,12 +235,15 @@ impl Monitor {
 
     fn unmapped(&self, now: Monotonic) -> Option<&Observation> {
         let (at, one) = self.last_unmapped.as_ref()?;
-        (now.since(*at) < REMEMBERED && self.known_signs.may_miss(one)).then_some(one)
+        (now.since(*at) < UNREADABLE_FOR).then_some(one)
     }
 
     pub(super) fn has_unreadable_sign(&self, now: Monotonic) -> bool {
         self.unmapped(now).is_some()
-            || self.refused.values().any(|(at, refused)| refused.is_vital_sign && now.since(*at) < REMEMBERED)
+            || self
+                .refused
+                .values()
+                .any(|(at, refused)| refused.is_vital_sign && now.since(*at) < UNREADABLE_FOR)
     }
 
     pub(super) fn view(&self, patient: Option<&PatientId>, now: Monotonic) -> Hl7MonitorView {

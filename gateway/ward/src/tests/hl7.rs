@@ -18,6 +18,16 @@ fn pressure(systolic_code: u32, systolic: u32, time: &str) -> String {
     format!("OBX||NM|{systolic_code}^^MDC||{systolic}|mmHg||||||||{time}\r")
 }
 
+fn peer() -> Peer {
+    Peer {
+        name: "ward".into(),
+        cadence: Cadence::UNTOLD,
+        is_authenticated: true,
+        trusts_clock: false,
+        takes_spot_checks: false,
+    }
+}
+
 /// P001, whose hospital number is 42, on the monitor `A-1`. The monitor's clock is a year ahead.
 struct Scene(Clinic);
 
@@ -47,17 +57,12 @@ impl Scene {
     }
 
     async fn deliver(&self, text: &str) -> Outcome {
-        self.deliver_from(false, text).await
+        self.deliver_from(peer(), text).await
     }
 
-    async fn deliver_from(&self, trusts_clock: bool, text: &str) -> Outcome {
+    async fn deliver_from(&self, peer: Peer, text: &str) -> Outcome {
         let Message { header, beds } = Message::decode(text.as_bytes(), &TimeZone::UTC, &CodeMap::new());
-        let peer = &Arc::new(Peer {
-            name: "ward".into(),
-            cadence: Cadence::UNTOLD,
-            is_authenticated: true,
-            trusts_clock,
-        });
+        let peer = &Arc::new(peer);
         let (source, beds) = ("127.0.0.1:1".parse().unwrap(), &beds.unwrap());
         self.0
             .ward
@@ -156,7 +161,7 @@ async fn steady_delay_is_reported_or_keeps_its_age_if_the_clock_is_trusted() {
             scene.wait(1);
             let text =
                 scene.message("R01", "42", WELL).replace(&scene.time(0), &scene.time(365 * 86_400 + lag));
-            scene.deliver_from(trusts_clock, &text).await;
+            scene.deliver_from(Peer { trusts_clock, ..peer() }, &text).await;
         }
         let ward = &scene.0.ward;
         assert_eq!(people::beds(ward).await[0].vitals_age_ms, Some(age_s * 1_000));
@@ -172,7 +177,12 @@ async fn trusted_clock_is_corrected_after_a_reset_but_not_for_the_previous_patie
             scene.wait(1);
             let text = scene.message("R01", "", &(pressure(150_021, 60, "") + WELL));
             let lag = if second == 0 { 600 } else { lag };
-            scene.deliver_from(true, &text.replace(&scene.time(0), &scene.time(365 * 86_400 + lag))).await;
+            scene
+                .deliver_from(
+                    Peer { trusts_clock: true, ..peer() },
+                    &text.replace(&scene.time(0), &scene.time(365 * 86_400 + lag)),
+                )
+                .await;
         }
         let first = &scene.0.ward.monitoring().alarms()[0];
         assert_eq!((first.condition, first.priority), (expected, Priority::High));
@@ -220,6 +230,26 @@ async fn low_cuff_or_line_keeps_its_priority_until_the_same_sensor_reads_normal(
 }
 
 #[tokio::test]
+async fn screens_and_news2_use_the_worse_of_cuff_and_line() {
+    for (cuff, line, seconds, cell, scored) in [
+        (60, 120, 20, "60!", 60),
+        (60, 120, 700, "120/--", 120),
+        (120, 60, 20, "60/--!", 60),
+        (210, 60, 20, "60/--!", 60),
+        (120, 115, 20, "115/--", 115),
+    ] {
+        let (scene, line) = (Scene::new().await, pressure(150_037, line, "") + WELL);
+        scene.stream(1, "42", &(pressure(150_021, cuff, "") + &line)).await;
+        scene.wait(seconds);
+        scene.stream(1, "42", &line).await;
+        let bed = people::beds(&scene.0.ward).await.remove(0);
+        let signs = scene.0.ward.with_monitor(|monitor, cx, now| monitor.measured(cx, &id("P001"), now));
+        let shown = gateway_model::bed::Bed { patient: &bed, later: Duration::ZERO }.pressure_cell();
+        assert_eq!((shown.trim(), signs.get(gateway_model::news2::Part::Systolic)), (cell, Some(scored)));
+    }
+}
+
+#[tokio::test]
 async fn slow_pulse_alarms_beside_a_normal_ecg() {
     let scene = Scene::new().await;
     // The pulse has its own time, so that it arrives as a separate sample.
@@ -262,18 +292,24 @@ async fn unmapped_vital_sign_warns_and_counts_as_no_data() {
 
 #[tokio::test]
 async fn value_that_may_be_a_missing_vital_sign_warns_without_a_unit_too() {
-    let (scene, cuff) = (Scene::new().await, "OBX||NM|170^NIBP S||60\r");
+    let (cuff, oxygen) = ("OBX||NM|170^NIBP S||60\r", "OBX||NM|171^Sat||97|%\r");
     let known = pressure(150_021, 120, "") + "OBX||NM|150456^^MDC||97\rOBX||NM|151562^^MDC||15\r";
-    for (rows, warnings) in
-        [("OBX||NM|9^PVCs||0\r", 0), (cuff, 1), (&pressure(150_037, 120, ""), 1), (&known, 0), (cuff, 0)]
-    {
+    for (rows, warnings) in [
+        ("OBX||NM|9^PVCs||0\r", 0),
+        (cuff, 1),
+        (&format!("{known}{cuff}"), 1),
+        (oxygen, 1),
+        (&format!("{known}{oxygen}"), 0),
+    ] {
+        let scene = Scene::new().await;
+        scene.stream(1, "42", &known).await;
         scene.stream(1, "42", &format!("{rows}{WELL}")).await;
         assert_eq!(
             scene.0.ward.hl7().status(scene.0.ward.now().mono).unwrap().unreadable.len(),
             warnings,
             "{rows}"
         );
-        assert_eq!(scene.0.ward.hl7().monitors()[0].refused.concat().contains("NIBP S"), warnings == 1);
+        assert_eq!(scene.0.ward.hl7().monitors()[0].refused.concat().contains("map local 17"), warnings == 1);
     }
 }
 
@@ -338,12 +374,34 @@ async fn monitors_asystole_is_listed_first() {
 
 #[tokio::test]
 async fn silent_monitor_raises_no_data() {
-    for (messages, rows) in [(5, WELL.into()), (1, format!("{WELL}OBX||NM|149530^^MDC||72"))] {
+    for (messages, rows) in [(5, WELL), (2, WELL), (1, WELL), (1, "OBX||NM|150456^^MDC||97")] {
         let scene = Scene::new().await;
-        scene.stream(messages, "", &rows).await;
+        scene.stream(messages, "", rows).await;
         (0..130).for_each(|_| scene.wait(1));
         assert_eq!(scene.alarm(Condition::NoData).unwrap().priority, Priority::High);
     }
+}
+
+#[tokio::test]
+async fn silence_after_a_spot_check_raises_no_alarm() {
+    let oxygen = "OBX||NM|150456^^MDC||97";
+    let marked = format!("{oxygen}{}^APERIODIC", "|".repeat(12));
+    for (takes_spot_checks, rows) in [(true, oxygen), (false, &marked), (false, "")] {
+        let scene = Scene::new().await;
+        let text = scene.message("R01", "", &(pressure(150_021, 120, "") + rows));
+        assert_eq!(scene.deliver_from(Peer { takes_spot_checks, ..peer() }, &text).await, Outcome::Accepted);
+        (0..130).for_each(|_| scene.wait(1));
+        assert_eq!(scene.0.ward.monitoring().alarms(), [], "{rows}");
+    }
+}
+
+#[tokio::test]
+async fn monitor_that_fails_at_its_assignment_raises_no_data() {
+    let scene = Scene::new().await;
+    scene.wait(250);
+    scene.0.ward.each_minute().await;
+    scene.wait(1);
+    assert_eq!(scene.alarm(Condition::NoData).unwrap().priority, Priority::High);
 }
 
 #[tokio::test]
@@ -418,6 +476,20 @@ async fn rejected_values_are_deleted_and_their_alarm_stays_open() {
         assert_eq!(scene.0.ward.hl7().monitors()[0].unconfirmed.len(), unconfirmed);
     }
     assert_eq!(scene.stored().await, 0);
+}
+
+#[tokio::test]
+async fn held_values_are_deleted_when_the_assignment_ends() {
+    let scene = Scene::new().await;
+    scene.stream(1, "77", WELL).await;
+    let ward = &scene.0.ward;
+    let has_held = async || {
+        ward.hl7().prune().await.unwrap();
+        ward.store.read(|view| view.exists("SELECT 1 FROM hl7_held", [])).await.unwrap()
+    };
+    assert!(has_held().await);
+    ward.pairing().revoke(ClientKind::Wearable, "A-1", &by()).await.unwrap();
+    assert!(!has_held().await);
 }
 
 #[tokio::test]

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use alarms::{Limits, Sign, has_body_contact};
+use alarms::{Limits, Sign, has_body_contact, is_arterial};
 use gateway_model::{
     event::SampleView,
     view::{RhythmStatus, RhythmView},
@@ -275,8 +275,8 @@ pub(crate) fn rhythm(readings: &[Reading<'_>], now: Monotonic) -> RhythmView {
     }
 }
 
-/// Returns which of a bed's four main vital signs are outside their limits now. Unlike an alarm, the display applies no
-/// delay.
+/// Returns which of a bed's four main vital signs and arterial pressures are outside their limits now. Unlike an alarm,
+/// the display applies no delay.
 pub(crate) fn beyond(readings: &[Reading<'_>], limits: &Limits, now: Monotonic) -> Vec<Sign> {
     const SHOWN: [(Sign, &[KnownQuantity]); 4] = [
         (Sign::HeartRate, &[KnownQuantity::HEART_RATE, KnownQuantity::PULSE_RATE]),
@@ -298,7 +298,12 @@ pub(crate) fn beyond(readings: &[Reading<'_>], limits: &Limits, now: Monotonic) 
     let found = SHOWN
         .into_iter()
         .filter(|(sign, shown)| shown.iter().find_map(|known| is_beyond(*sign, known)) == Some(true));
-    found.map(|(sign, _)| sign).collect()
+    let arterial = readings.iter().filter(|one| is_arterial(one.quantity) && one.from.is_current(now));
+    let arterial = arterial.filter_map(|one| {
+        let (sign, value) = Sign::measured(one.quantity)?;
+        limits.rule(sign)?.passed_by(value).map(|_| sign)
+    });
+    found.map(|(sign, _)| sign).chain(arterial).collect()
 }
 
 pub(super) fn find_quantity<'a>(sample: &'a Sample, known: &KnownQuantity) -> Option<&'a Quantity> {

@@ -144,10 +144,14 @@ impl Monitor {
             let single = || self.recent_single(patient, known, now.wall).filter(|_| is_unobserved(known));
             live.map(|live| live.quantity).or_else(|| Some(&single()?.quantity))
         };
-        scored_signs(
-            current,
-            self.cuff_pressure(patient, now.wall).filter(|_| is_unobserved(KnownQuantity::SYSTOLIC)),
-        )
+        let cuff = self.cuff_pressure(patient, now.wall).filter(|_| is_unobserved(KnownQuantity::SYSTOLIC));
+        let signs = scored_signs(current, cuff);
+        if cuff.is_none() || !current(KnownQuantity::SYSTOLIC).is_some_and(alarms::is_arterial) {
+            return signs;
+        }
+        // Either the cuff or the line may be wrong, so the worse one counts.
+        let points = |signs: &Signs| signs.score(cx.directory.scale(patient)).points(Part::Systolic);
+        std::cmp::max_by_key(signs, scored_signs(current, None), points)
     }
 
     pub(crate) fn assess(&self, cx: Context<'_>, patient: &PatientId, now: Now) -> Assessment {

@@ -3,7 +3,9 @@
 
 use std::{collections::BTreeMap, ops::RangeInclusive, time::Duration};
 
-use alarms::{Condition, Finding, Level, Limits, Priority, Side, Sign, SignEvaluator};
+use alarms::{
+    Condition, Finding, Level, Limits, Priority, Side, Sign, SignEvaluator, UNMEASURED_AFTER, is_arterial,
+};
 use gateway_model::{
     event::{QuantityView, rfc3339},
     view::{Reading, SpotView},
@@ -129,7 +131,7 @@ impl Spots {
                     && self.is_spot_device(device)
             };
             let series = || if sign == Sign::HeartRate && is_cuff() { Sign::Systolic } else { sign };
-            let is_line = quantity.reading.is_ok_and(|measured| measured.method == Method::ARTERIAL_LINE);
+            let is_line = is_arterial(quantity);
             let is_spot =
                 (sign.is_pressure() || is_occasional) && !is_line && !watch.streams(device, series());
             only_spots = Some(is_spot && only_spots != Some(false));
@@ -138,6 +140,7 @@ impl Spots {
             let stays = |known: &Spot| {
                 (known.taken, known.seq) >= (taken, sample.seq.0) && !known.is_misdated(now)
                     || is_skin && known.is_single
+                    || is_line && self.has_cuff_in_alarm(watch.limits(), taken)
             };
             if self.newest.get(&sign).is_some_and(stays) {
                 continue;
@@ -153,6 +156,15 @@ impl Spots {
             _ => return has_changed,
         }
         true
+    }
+
+    /// Whether an abnormal cuff pressure is so recent that an arterial line does not end its alarm.
+    fn has_cuff_in_alarm(&self, limits: &Limits, now: UnixMillis) -> bool {
+        self.newest.iter().any(|(sign, spot)| {
+            sign.is_pressure()
+                && now.abs_diff(spot.taken) <= UNMEASURED_AFTER
+                && spot.breach(limits).is_some()
+        })
     }
 
     pub(super) fn add_single(&mut self, sign: Sign, spot: Spot, now: UnixMillis) {
@@ -193,6 +205,14 @@ impl Spots {
 impl Monitor {
     pub(super) fn spots(&self, patient: &PatientId) -> impl Iterator<Item = (&Sign, &Spot)> {
         self.monitoring.get(patient).into_iter().flat_map(|known| &known.spots.newest)
+    }
+
+    pub(crate) fn expect_continuous(&mut self, patient: &PatientId, device: DeviceId) {
+        if self.monitoring.get(patient).is_none_or(|known| !known.spots.devices.contains(&(device, false))) {
+            let devices = &mut self.change_monitoring(patient).spots.devices;
+            devices.retain(|(known, _)| *known != device);
+            devices.push((device, false));
+        }
     }
 
     /// A device's recent spot reading and its value, unless staff have typed a newer one.
