@@ -5,6 +5,7 @@
 //! cargo bench -p benches --bench load                  prints the table; about four minutes
 //! cargo bench -p benches --bench load -- --check       lists missed goals and regressions; status 1 on a regression
 //! cargo bench -p benches --bench load -- --slope 60    the gateway's memory growth over an hour
+//! cargo bench -p benches --bench load -- --mixed 60    patients, wearables, backups and a screen together, for an hour
 //! cargo bench -p benches --bench load -- --test        smoke test
 //! ```
 
@@ -23,9 +24,9 @@ struct Options {
     /// Number of connected patients [default: 10000; with --slope 200]
     #[arg(long, value_parser = clap::value_parser!(u16).range(2..=11_000))]
     patients: Option<u16>,
-    /// Number of wearables sending samples
-    #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u16).range(1..=11_000))]
-    wearables: u16,
+    /// Number of wearables sending samples [default: 1000; with --mixed 2000]
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=11_000))]
+    wearables: Option<u16>,
     /// Number of broadcast and sample rounds; the median is reported
     #[arg(long, default_value_t = 7, value_parser = clap::value_parser!(u16).range(1..))]
     rounds: u16,
@@ -38,6 +39,9 @@ struct Options {
     /// Measure only the gateway's memory growth for this long, at ten samples per second per patient
     #[arg(long, value_name = "MINUTES", conflicts_with_all = ["only", "json"], value_parser = clap::value_parser!(u32).range(1..))]
     slope: Option<u32>,
+    /// Run the mixed load for this long, and then time alarms during broadcasts
+    #[arg(long, value_name = "MINUTES", conflicts_with_all = ["only", "json", "slope"], value_parser = clap::value_parser!(u32).range(1..))]
+    mixed: Option<u32>,
     /// List the missed goals, and exit with status 1 if a result exceeds both its goal and its regression limit
     #[arg(long)]
     check: bool,
@@ -71,12 +75,20 @@ fn main() -> ExitCode {
     } else {
         let size = if options.test {
             load::slope(&gateway, 2, Duration::from_secs(1), |_| ());
-            Size { patients: 20, wearables: 10, samples: 2, rounds: 1 }
+            let size = Size { patients: 20, wearables: 10, samples: 2, rounds: 1 };
+            load::mixed(&gateway, size, Duration::from_secs(2), |_| ());
+            size
         } else {
-            let (wearables, rounds) = (options.wearables.into(), options.rounds.into());
+            let wearables = options.wearables.unwrap_or(if options.mixed.is_some() { 2_000 } else { 1_000 });
+            let (wearables, rounds) = (wearables.into(), options.rounds.into());
             Size { patients: patients(10_000), wearables, samples: 20, rounds }
         };
-        let measured = load::measure(&gateway, size, options.only);
+        let measured = match options.mixed {
+            Some(minutes) => {
+                load::mixed(&gateway, size, Duration::from_secs(60) * minutes, |line| println!("{line}"))
+            }
+            None => load::measure(&gateway, size, options.only),
+        };
         if options.test && !options.json {
             println!("Smoke test: the load is too small for meaningful results.\n");
         }

@@ -20,6 +20,7 @@ pub mod hospital;
 pub mod latest_value;
 pub mod legacy;
 pub mod limit_preview;
+mod live_wearables;
 pub mod load;
 pub mod long_term_storage;
 mod mosquitto;

@@ -5,6 +5,7 @@ pub mod bare;
 mod client_pool;
 mod goals;
 mod milestone;
+mod mixed;
 mod peers;
 pub(crate) mod process;
 mod rows;
@@ -26,7 +27,7 @@ use self::{
     goals::CryptoCosts,
     peers::{Kind, Peer},
 };
-pub use self::{rows::Table, slope::slope};
+pub use self::{mixed::mixed, rows::Table, slope::slope};
 use crate::{check, table};
 
 /// Size of a broadcast in bytes.
@@ -78,11 +79,7 @@ pub fn gateway() -> PathBuf {
 /// Load-tests the gateway executable `program` and the comparison servers.
 #[must_use]
 pub fn measure(program: &Path, size: Size, only: Option<Part>) -> Table {
-    let (most, needed) = (raise_descriptor_limit(), size.patients.max(3 * size.wearables) + 500);
-    assert!(
-        most >= needed,
-        "the open file limit is {most}, but {needed} are needed: raise `ulimit -n`, or lower --patients"
-    );
+    require_descriptors(size.patients.max(3 * size.wearables));
     let (clock, runtime, mut table) = (Clock::start(), runtime(), Table::default());
     let folder = tempfile::tempdir_in(table::target()).unwrap();
     if only != Some(Part::Wearables) {
@@ -115,6 +112,14 @@ pub fn measure(program: &Path, size: Size, only: Option<Part>) -> Table {
         table.notes.push(format!("{} wearables, each with one sample in flight.", size.wearables));
     }
     table
+}
+
+fn require_descriptors(connections: usize) {
+    let (most, needed) = (raise_descriptor_limit(), connections + 500);
+    assert!(
+        most >= needed,
+        "the open file limit is {most}, but {needed} are needed: raise `ulimit -n`, or lower --patients"
+    );
 }
 
 fn runtime() -> Runtime {

@@ -29,7 +29,7 @@ use super::{
     process::Usage,
     test_gateway::{EventOutput, PortClients, TestGateway},
 };
-use crate::clinic;
+use crate::live_wearables;
 
 /// Simulated wearables that each send until the requested number of samples is acknowledged.
 pub(super) struct Devices {
@@ -76,7 +76,7 @@ impl Devices {
     pub(super) async fn connect_to(door: &PortClients, most: u64, clock: Clock) -> Self {
         let places = Arc::new(Semaphore::new(CONCURRENT_LOGINS));
         let devices = Self::start(door.clients.len(), clock, |device| {
-            let login = clinic::log_in(
+            let login = live_wearables::log_in(
                 door.address,
                 Arc::clone(&door.clients[device.number]),
                 door.pinned.clone(),

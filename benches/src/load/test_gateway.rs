@@ -8,7 +8,7 @@ use gateway::{app::DATABASE, keyfile};
 use gateway_console::client::Client;
 use gateway_model::{
     request::Request,
-    view::{AlertReport, Status},
+    view::{AlertReport, BackupView, Status},
 };
 use gateway_store::Store;
 use gateway_ward::identity::new_identity;
@@ -106,13 +106,28 @@ impl TestGateway {
         }
     }
 
+    pub(super) async fn control(&self) -> Client {
+        Client::connect(&self.folder.path().join("data")).await.unwrap()
+    }
+
+    /// Sets up automatic backups, and waits for the first one.
+    pub(super) async fn back_up(&self) {
+        let (folder, mut control) =
+            (self.folder.path().canonicalize().unwrap().join("backup"), self.control().await);
+        std::fs::create_dir(&folder).unwrap();
+        let copy =
+            control.request(&Request::BackUp { folder: Some(folder.display().to_string()) }).await.unwrap();
+        let backup: BackupView = control.request(&Request::Backup { copy, wait_ms: 60_000 }).await.unwrap();
+        assert!(backup.last.is_some(), "the first backup failed: {:?}", backup.trouble);
+    }
+
     /// Sends an emergency broadcast to all patients, like `gateway alert`, and returns the report once all receipts are
     /// stored.
     #[expect(clippy::print_stderr, reason = "the warning belongs with the progress output on stderr")]
     pub(super) async fn alert(&self) -> AlertReport {
         let (text, wait_ms, expires_ms) = (TEXT.into(), 120_000, 3_600_000);
         let request = Request::Alert { text, to: None, wait_ms, expires_ms, cancels: None, message: false };
-        let mut control = Client::connect(&self.folder.path().join("data")).await.unwrap();
+        let mut control = self.control().await;
         let report: AlertReport = control.request(&request).await.unwrap();
         assert_eq!(report.decrypted, self.patients.clients.len(), "every patient must return a receipt");
         if !report.recorded {
