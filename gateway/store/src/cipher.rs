@@ -58,6 +58,7 @@ pub(crate) const STEPS: &[M<'_>] = &[
     M::up(include_str!("migrations/0038-settings.sql")),
     M::up(include_str!("migrations/0039-hl7.sql")),
     M::up(include_str!("migrations/0040-home.sql")),
+    M::up(include_str!("migrations/0041-paired-patients.sql")),
 ];
 const MIGRATIONS: Migrations<'_> = Migrations::from_slice(STEPS);
 

@@ -205,9 +205,8 @@ impl ReadTx<'_> {
     /// # Errors
     /// [`StoreError::Damaged`].
     pub fn paired_patients(&self) -> Result<BTreeSet<PatientId>> {
-        // The redundant `state IN` condition is required for the partial index.
-        let sql = "SELECT client FROM bindings INDEXED BY current_binding
-                   WHERE doctor = ?1 AND kind = 'patient' AND state IN ('active', 'revoked') AND state = 'active'";
+        let sql = "SELECT client FROM bindings INDEXED BY paired_patients
+                   WHERE doctor = ?1 AND kind = 'patient' AND state = 'active'";
         let patients = self.all(sql, [Text(self.doctor)], |row| text(row, "client"))?;
         Ok(patients.into_iter().collect())
     }

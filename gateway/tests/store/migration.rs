@@ -18,6 +18,7 @@ const WITHOUT_OBSERVATIONS: &str = "
 
 /// Undoes the record's migration and the later ones, except that the view `observed` becomes a placeholder.
 pub(crate) const WITHOUT_RECORD: &str = "
+    DROP INDEX paired_patients;
     DROP TABLE home_uploads;
     DROP TABLE hl7_monitors; DROP TABLE hl7_patient_ids; DROP TABLE hl7_held; DROP TABLE hl7_marks;
     DROP TABLE clinic_settings;

@@ -51,7 +51,7 @@ const GROWING: [&str; 32] = [
 const UNSELECTIVE_COLUMNS: [&str; 6] = ["doctor", "device", "patient", "kind", "event", "subject"];
 
 /// Indexes with bounded results: they cover only current state, or a few rows per patient.
-const BOUNDED_INDEXES: [&str; 14] = [
+const BOUNDED_INDEXES: [&str; 15] = [
     "undelivered_messages",
     "unread_messages",
     "open_questions",
@@ -60,6 +60,7 @@ const BOUNDED_INDEXES: [&str; 14] = [
     "open_offers",
     "pending_binding",
     "current_binding",
+    "paired_patients",
     "alerts_by_expiry",
     "wearables_of_patient",
     "present_patients",

@@ -187,7 +187,7 @@ impl BroadcastService<'_> {
             paired.remove(revoked);
         }
         state.directory.load_paired(paired.clone());
-        let all = || paired.iter().chain(state.directory.people().keys()).cloned().collect::<BTreeSet<_>>();
+        let all = paired.iter().chain(state.directory.people().keys()).cloned().collect::<BTreeSet<_>>();
         let cancelled_expires = (cancelled.as_ref().map(|(alert, _)| alert.expires()))
             .or_else(|| Some(state.broadcasts.pending().alert(cancels?)?.alert.expires()));
         let (audience, concerned) = match (to, cancels) {
@@ -202,14 +202,14 @@ impl BroadcastService<'_> {
                     (alert.audience(), concerned.map(|recipient| recipient.patient).collect())
                 }
                 (None, Some(raised)) => (raised.alert.audience(), &raised.recipients | &raised.without),
-                (None, None) if state.broadcasts.may_have_gone_to_all(id) => (Audience::Ward, all()),
+                (None, None) if state.broadcasts.may_have_gone_to_all(id) => (Audience::Ward, all.clone()),
                 (None, None) => return Err(AlertError::NoSuchAlert(id)),
             },
-            (None, None) => (Audience::Ward, all()),
+            (None, None) => (Audience::Ward, all.clone()),
         };
         // Patients discharged since the original alert do not need its cancellation.
-        let concerned = if cancels.is_some() { &concerned & &all() } else { concerned };
-        let unknown: Vec<String> = concerned.difference(&all()).map(ToString::to_string).collect();
+        let concerned = if cancels.is_some() { &concerned & &all } else { concerned };
+        let unknown: Vec<String> = concerned.difference(&all).map(ToString::to_string).collect();
         if !unknown.is_empty() {
             return Err(AlertError::Unknown(unknown));
         }

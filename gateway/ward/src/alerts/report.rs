@@ -16,7 +16,7 @@ impl BroadcastService<'_> {
     /// # Errors
     /// [`AlertError::NoSuchAlert`], [`AlertError::Store`].
     pub async fn await_receipts(self, id: AlertId, wait: Duration) -> Result<AlertReport, AlertError> {
-        let mut events = self.ward.subscribe();
+        let mut events = self.ward.subscribe_to_journal();
         let complete = async {
             while !self.ward.state().broadcasts.is_complete(id) {
                 // Check again after any event, or after missed events, because a receipt may have arrived.
