@@ -34,6 +34,8 @@ const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(1);
 /// Delay between the parts of a large ward's snapshot, once all screens have received the previous part. An alarm
 /// therefore queues behind at most one part.
 const NEXT_PART: Duration = Duration::from_millis(5);
+/// The alarm list is published once for a burst of events, but waits at most this long for the burst to end.
+const ALARM_BURST: Duration = Duration::from_millis(20);
 /// How long the next snapshot part waits for a screen that has stopped reading.
 const SLOW_SCREEN_TIMEOUT: Duration = Duration::from_millis(25);
 
@@ -91,7 +93,7 @@ impl Api {
         // Paired clients are loaded in a separate task, so that a slow query does not blank the screens.
         let (mut paired, mut reading) = (None::<PairedClients>, JoinSet::new());
         let (mut is_old, mut last) = (true, None::<Instant>);
-        let mut has_alarms = false;
+        let mut alarms_due = None;
         // The number of beds already sent in this snapshot, and the beds still to send.
         let (mut beds_sent, mut rest) = (0, None::<VecDeque<PatientId>>);
         let (mut next_part, mut sent) = (ticker(NEXT_PART), Instant::now());
@@ -102,20 +104,20 @@ impl Api {
         loop {
             tokio::select! {
                 happened = events.recv() => {
-                    is_old = true;
+                    let is_alarm = matches!(happened, Ok(JournalEvent::Alarm { .. } | JournalEvent::Silenced { .. }));
+                    // Alarms and receipts come in thousands, and change no pairing.
+                    is_old |= !is_alarm && !matches!(happened, Ok(JournalEvent::Receipt { .. }));
+                    if is_alarm || happened.is_err() {
+                        alarms_due.get_or_insert_with(|| Instant::now() + ALARM_BURST);
+                    }
                     // Send errors are ignored: they only mean that no screen is subscribed.
                     match happened {
-                        Ok(happened) => {
-                            has_alarms |= matches!(happened, JournalEvent::Alarm { .. } | JournalEvent::Silenced { .. });
-                            self.pictures.to.send(happened.into()).ok();
-                            // Publish the alarm list immediately, but only once for a burst of alarms.
-                            if has_alarms && events.is_empty() {
-                                has_alarms = false;
-                                self.pictures.to.send(WardEvent::Alarms(self.ward.monitoring().alarm_list())).ok();
-                            }
-                        }
+                        Ok(happened) => drop(self.pictures.to.send(happened.into())),
                         Err(RecvError::Lagged(count)) => drop(self.pictures.to.send(WardEvent::LinesLost { count })),
                         Err(RecvError::Closed) => return,
+                    }
+                    if alarms_due.take_if(|due| events.is_empty() || Instant::now() >= *due).is_some() {
+                        self.pictures.to.send(WardEvent::Alarms(self.ward.monitoring().alarm_list())).ok();
                     }
                     continue;
                 }

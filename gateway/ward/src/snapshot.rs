@@ -35,6 +35,8 @@ pub const BEDS_PER_LOCK: usize = 25;
 #[derive(Debug)]
 pub struct PairedClients {
     pub(crate) clients: Vec<EnrolledClient>,
+    /// The positions of each patient's clients.
+    by_patient: BTreeMap<PatientId, Vec<usize>>,
     settings: BTreeMap<DeviceId, Settings>,
     last_drill: Option<LastDrill>,
     images: Vec<PublishedImage>,
@@ -55,15 +57,16 @@ impl OverviewService<'_> {
     pub async fn paired(self) -> Result<PairedClients, StoreError> {
         let read = self.ward.store.list(|view| {
             let clients: Vec<_> = view.clients()?.into_iter().filter(EnrolledClient::is_paired).collect();
-            let mut settings = BTreeMap::new();
-            for client in &clients {
+            let (mut settings, mut by_patient) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
+            for (at, client) in clients.iter().enumerate() {
+                by_patient.entry(client.patient.clone()).or_default().push(at);
                 if let ClientId::Wearable(device) = client.id {
                     settings.extend(view.settings(device)?.map(|set| (device, set)));
                 }
             }
             // A corrupt firmware image must not blank the screens. The firmware list reports the error.
             let images = view.firmware().unwrap_or_default();
-            Ok(PairedClients { clients, settings, last_drill: view.last_drill()?, images })
+            Ok(PairedClients { clients, by_patient, settings, last_drill: view.last_drill()?, images })
         });
         let paired = read.await?;
         self.ward.with_alarms(|state, now| state.load_assignments(&paired.clients, now));
@@ -120,17 +123,14 @@ impl OverviewService<'_> {
         // Re-evaluate first, because the periodic check for missing data may be a second old.
         self.ward.monitoring().check_patients(patients);
         let state = self.ward.state();
-        let mut beds: BTreeMap<&PatientId, Vec<&EnrolledClient>> =
-            patients.iter().map(|patient| (patient, Vec::new())).collect();
-        for client in state.sessions.valid(&paired.clients) {
-            if let Some(clients) = beds.get_mut(&client.patient) {
-                clients.push(client);
-            }
-        }
-        let bed = |(patient, clients): (&PatientId, Vec<&EnrolledClient>)| {
+        let bed = |patient: &PatientId| {
+            let clients =
+                paired.by_patient.get(patient).into_iter().flatten().filter_map(|at| paired.clients.get(*at));
+            let clients: Vec<_> =
+                clients.filter(|one| !state.sessions.is_revoked(&one.id, one.key_id)).collect();
             state.monitor.bed(state.context(), patient, &clients, with_samples, self.ward.now())
         };
-        let mut beds: Vec<_> = beds.into_iter().map(bed).collect();
+        let mut beds: Vec<_> = BTreeSet::from_iter(patients).into_iter().map(bed).collect();
         drop(state);
         beds.iter_mut().for_each(gateway_model::bed::resolve_tiles);
         beds
