@@ -35,9 +35,10 @@ impl HomeService<'_> {
                 outcome = Err(Fault::PeerLimit("a home reading has only possible values"));
                 continue;
             };
-            let status =
-                self.ward.read_monitor(|monitor, cx| monitor.home_status(cx, patient, Vec::new(), now.wall));
-            let taken = reading.taken(now.wall, status.severity(&reading.values).is_some());
+            let is_worst = self
+                .ward
+                .read_monitor(|monitor, cx| monitor.is_worst_reading(cx, patient, &reading.values, now.wall));
+            let taken = reading.taken(now.wall, is_worst);
             let report = Report { taken, simulated: false, quantities };
             let is_new = self.ward.state().uploads.add(patient, reading.id, &report);
             if is_new {

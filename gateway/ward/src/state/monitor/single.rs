@@ -1,8 +1,9 @@
 //! Single readings, from sources that do not monitor their patient, such as a cuff at home. Each is evaluated once, at any
 //! age and also on standby. It never counts as a live value, so it cannot end or hide another source's alarm.
 
-use alarms::{Alarm, Condition, Finding, Limits, Moment, Sign};
+use alarms::{Alarm, Condition, Finding, Limits, Moment, Priority, Sign};
 use protocol::{
+    home::{Severity, Values},
     id::PatientId,
     time::{Now, UnixMillis},
     vitals::KnownQuantity,
@@ -36,6 +37,23 @@ impl Monitor {
         }
         self.follow_plan(input, taken, now);
         self.mark_fresh(patient);
+    }
+
+    /// Whether a home reading is abnormal, and no milder than the spot readings that it would replace.
+    pub(crate) fn is_worst_reading(
+        &self,
+        cx: Context<'_>,
+        patient: &PatientId,
+        values: &Values,
+        now: UnixMillis,
+    ) -> bool {
+        let limits = cx.directory.limits(patient);
+        let replaces_danger = self.spots(patient).any(|(_, spot)| {
+            values.0.keys().any(|field| spot.quantity.code == field.quantity().code)
+                && spot.breach(&limits).is_some_and(|(_, priority)| priority == Priority::High)
+        });
+        let needed = if replaces_danger { Severity::Dangerous } else { Severity::Abnormal };
+        self.home_status(cx, patient, Vec::new(), now).severity(values) >= Some(needed)
     }
 
     /// Raises a latched alarm if the reading is abnormal.

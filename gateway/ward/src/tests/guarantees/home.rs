@@ -441,7 +441,8 @@ async fn single_reading_covers_no_later_episode_of_a_former_primary() {
 
 #[tokio::test]
 async fn reading_with_two_possible_times_hides_no_danger() {
-    for (certain, doubtful) in [(WELL, SHOCK), (SHOCK, WELL)] {
+    let mild: &[_] = &[(Systolic, 120), (Diastolic, 80), (Pulse, 125)];
+    for (certain, doubtful) in [(WELL, SHOCK), (mild, SHOCK), (SHOCK, WELL), (SHOCK, mild)] {
         let mut scene = Scene::at_home().await;
         let earliest = scene.ward.now().wall;
         scene.skip(6 * HOUR);
