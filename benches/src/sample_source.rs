@@ -1,6 +1,6 @@
 //! Generates readings from a simulated wearable for benchmarks that need samples.
 
-use protocol::vitals::Quantity;
+use protocol::vitals::{KnownQuantity, Quantity};
 use wearable::{patient::Patient, sampling, scenario::Scenario};
 use wearable_core::sensing;
 
@@ -15,5 +15,10 @@ pub(crate) fn recorded() -> sampling::Wearer {
 pub(crate) fn healthy_readings() -> Vec<Quantity> {
     let mut worn = recorded();
     (0..60).for_each(|_| drop(worn.next_second()));
-    sensing::quantities(&worn.next_second().1.sensed.second)
+    let mut quantities = sensing::quantities(&worn.next_second().1.sensed.second);
+    // The recording has no respiratory rate in this second. Repeated for a minute, that would raise an alarm.
+    for quantity in quantities.iter_mut().filter(|one| one.code == KnownQuantity::RESPIRATION.code) {
+        *quantity = KnownQuantity::RESPIRATION.measured(15, 0);
+    }
+    quantities
 }
