@@ -75,14 +75,19 @@ impl Bed<'_> {
             .any(|spot| spot.by.is_none() && spot.sign.is_pressure() && spot.beyond)
     }
 
+    /// Whether the current blood pressure comes from an arterial line.
+    pub fn has_line(&self) -> bool {
+        let method = Method::ARTERIAL_LINE.to_string();
+        self.current().filter_map(|one| one.quantity.measured()).any(|one| one.method == method)
+    }
+
     /// The current blood pressure. An arterial line's value is not marked for a cuff's alarm.
     pub fn pressure(&self) -> DisplayValue {
-        let is_line = self
-            .current()
-            .filter_map(|one| one.quantity.measured())
-            .any(|one| one.method == Method::ARTERIAL_LINE.to_string());
-        let is_in_alarm =
-            if self.has_abnormal_cuff() { !is_line } else { self.limit_alarm(Sign::is_pressure).is_some() };
+        let is_in_alarm = if self.has_abnormal_cuff() {
+            !self.has_line()
+        } else {
+            self.limit_alarm(Sign::is_pressure).is_some()
+        };
         let is_beyond = is_in_alarm || self.patient.beyond.iter().any(|sign| sign.is_pressure());
         DisplayValue { is_beyond, ..pressure(|name| self.quantity(name)) }
     }
@@ -93,7 +98,8 @@ impl Bed<'_> {
 
     /// The current values other than the four main signs and the score, such as `blood pressure 120/80 mmHg`.
     pub fn extra_values(&self) -> Vec<String> {
-        let pressure = self.pressure().value.map(|both| format!("blood pressure {both} mmHg"));
+        let name = if self.has_line() { "arterial" } else { "blood" };
+        let pressure = self.pressure().value.map(|both| format!("{name} pressure {both} mmHg"));
         let others = FURTHER.iter().filter_map(|known| self.quantity(known.name));
         pressure.into_iter().chain(others.map(QuantityView::said)).collect()
     }

@@ -11,6 +11,9 @@ use crate::{
     view::{OwnLimit, RhythmStatus, RhythmView, SpotView},
 };
 
+/// The pressure in mmHg against which two abnormal ones are compared.
+const NORMAL_SYSTOLIC: f64 = 120.0;
+
 impl Bed<'_> {
     /// The bed's heart rhythm. It becomes stale when its reading does, even if the gateway sends no updates.
     pub fn rhythm(&self) -> Option<RhythmView> {
@@ -62,10 +65,16 @@ impl Bed<'_> {
     }
 
     /// The BP column: the current pressure, or else the last spot reading, marked `@` unless it is beyond its limit.
-    /// An abnormal cuff pressure takes the place of a normal arterial one.
+    /// An abnormal cuff pressure takes the place of an arterial one that is normal, or nearer to normal.
     pub fn pressure_cell(&self) -> String {
         let current = self.pressure();
-        let shows_spot = current.value.is_none() || !current.is_beyond && self.has_abnormal_cuff();
+        let deviation = |systolic: f64| (systolic.max(1.0) / NORMAL_SYSTOLIC).ln().abs();
+        let live = self
+            .quantity(KnownQuantity::SYSTOLIC.name)
+            .and_then(|one| Some(deviation(one.measured()?.value)));
+        let cuff = self.patient.monitoring.spot.iter().find(|spot| spot.sign == Sign::Systolic);
+        let is_cuff_worse = !current.is_beyond || cuff.map(|spot| deviation(spot.value)) > live;
+        let shows_spot = current.value.is_none() || self.has_abnormal_cuff() && is_cuff_worse;
         match self.spot_pressure().filter(|_| shows_spot) {
             Some((value, is_beyond)) => value + if is_beyond { "!" } else { "@" },
             None => current.short(),

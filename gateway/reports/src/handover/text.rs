@@ -73,7 +73,9 @@ impl Translator {
             let skin = if number.is_skin { format!(" ({})", self.t("skin")) } else { String::new() };
             format!("{label} {value}{doubt} {}{skin}", sign.unit())
         };
-        let pressure = bed.pressure().value.map(|both| format!("{} {both} mmHg", self.t("observe.pressure")));
+        let site = if bed.has_line() { " (ART)" } else { "" };
+        let pressure =
+            bed.pressure().value.map(|both| format!("{}{site} {both} mmHg", self.t("observe.pressure")));
         Some(
             Sign::ALL
                 .map(describe)
@@ -90,11 +92,12 @@ impl Translator {
     pub(super) fn monitoring(self, bed: &gateway_model::bed::Bed<'_>, now: UnixMillis) -> Vec<String> {
         let monitoring = &bed.patient.monitoring;
         let cuff = monitoring.spot.iter().find(|spot| spot.sign.is_pressure() && spot.by.is_none());
-        let cuff = cuff.filter(|_| bed.pressure().value.is_none()).zip(bed.spot_pressure()).map(
-            |(spot, (value, _))| {
+        let cuff = cuff
+            .filter(|_| bed.pressure().value.is_none() || bed.has_line())
+            .zip(bed.spot_pressure())
+            .map(|(spot, (value, _))| {
                 format!("{} {value} mmHg ({})", self.t("observe.pressure"), self.moment(&spot.time, now))
-            },
-        );
+            });
         let reported =
             monitoring.spot.iter().filter(|spot| spot.origin.is_some() && !spot.sign.is_pressure());
         let reported = reported
