@@ -138,7 +138,8 @@ def measure(program: str, monitors: int, seconds: int, home: Path) -> None:
     cost, reference = cpu / len(waits), reference_cost(monitors)
     print(f"{monitors} monitors, {seconds} s: {len(waits)} of {monitors * seconds} messages accepted, {stored} samples stored")
     print(f"CPU {cpu / seconds:.2f} cores, {cost * 1e6:.0f} us per message, {cost / reference:.2f} of the reference")
-    print(f"peak memory {int(status.split('VmHWM:')[1].split()[0]) / 1024:.0f} MiB")
+    peak, files = (int(status.split(name)[1].split()[0]) * 1024 / 1e6 for name in ("VmHWM:", "RssFile:"))
+    print(f"peak memory {peak:.0f} MB, including {files:.0f} MB of program files")
     print(f"acknowledged after {waits[len(waits) // 2] * 1e3:.0f} ms, p99 {waits[len(waits) * 99 // 100] * 1e3:.0f} ms")
     if not len(waits) == stored == monitors * seconds:
         sys.exit("Not every message was accepted and stored.")

@@ -18,6 +18,7 @@ use gateway_ingest::{
     context::Context,
     legacy::{LegacyPort, settings::SOCKETS_EACH},
     listener::{Mover, Port, serve_wearables},
+    runtime::PortRuntime,
     tls,
 };
 use gateway_integrations::{metrics::MetricsPort, services::RunningBrokers};
@@ -174,6 +175,9 @@ impl Gateway {
             let (network, config) =
                 &Network::resolve(config, &extra, store.read(|view| view.setting()).await?);
             let (patients, patients_address) = bind(config.listen).await?;
+            let cores = std::thread::available_parallelism().map_or(1, usize::from);
+            let (patient_runtime, patients) = PortRuntime::start("patients", cores, patients)
+                .map_err(|error| exit::unavailable(format!("cannot start the patient port: {error}")))?;
             let (wearables, wearables_address) = bind(config.wearable_listen).await?;
             let legacy = LegacyPort::open(&config.legacy, legacy_places, &ward).await?;
             let hl7 = gateway_ingest::hl7::Hl7Port::open(&extra.hl7, hl7_places, &ward).await?;
@@ -230,9 +234,12 @@ impl Gateway {
             let [(patient_port, mut moves), (wearable_port, wearable_moves)] =
                 [patients_address, wearables_address].map(Mover::new);
             let (shared, closes) = (Arc::clone(&context), closed.clone());
-            gateway.spawn_essential("the patient listener", async move {
-                patients.serve_movable(shared, closes, &mut moves).await;
-            });
+            gateway.spawn_essential(
+                "the patient listener",
+                patient_runtime.run(async move {
+                    patients.serve_movable(shared, closes, &mut moves).await;
+                }),
+            );
             gateway.spawn_essential(
                 "the network settings task",
                 network.run(Arc::clone(&api), [patient_port, wearable_port]),

@@ -30,6 +30,10 @@ use tokio::sync::broadcast::{
     error::{RecvError, TryRecvError},
 };
 
+/// The C library's allocator takes a fifth of the CPU time under load (decision 67).
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     let words = cli::normalise_arguments(std::env::args_os());
     if let Some(hint) = cli::hint_for_unknown_command(&words) {

@@ -124,6 +124,7 @@ impl Channels {
             return self.first.get_mut(sign as usize);
         }
         if self.second.iter().all(|(own, _)| *own != sign) {
+            self.second.reserve_exact(1);
             self.second.push((sign, Channel { sensor, ..Channel::default() }));
         }
         self.second.iter_mut().find(|(own, _)| *own == sign).map(|(_, channel)| channel)

@@ -11,6 +11,7 @@ pub mod legacy;
 pub mod listener;
 mod login;
 pub mod meter;
+pub mod runtime;
 pub mod station;
 #[cfg(test)]
 mod tests;

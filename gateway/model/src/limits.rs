@@ -21,10 +21,10 @@ use tokio::{
 };
 
 /// Maximum concurrent connections across both ports. Further connections wait in the listen backlog.
-pub const MAX_CONNECTIONS: usize = 12_000;
+pub const MAX_CONNECTIONS: usize = 16_000;
 /// File descriptors reserved for the store, CLI and console, so that a saturated gateway can still be diagnosed. An
-/// idle gateway uses 22.
-const RESERVED_DESCRIPTORS: usize = 40;
+/// idle gateway uses 22, and 4 more for each port that has its own threads.
+const RESERVED_DESCRIPTORS: usize = 48;
 /// Maximum concurrent unauthenticated connections per port.
 pub const MAX_UNAUTHENTICATED: usize = 2_000;
 /// Maximum unauthenticated connections per source, so that one host cannot lock out all others.

@@ -8,6 +8,7 @@ use axum::Router;
 use gateway_ingest::{
     connection::serve_metered,
     meter::{Meter, Metered},
+    runtime::PortRuntime,
     tls::HandshakeInfo,
 };
 use gateway_model::limits::ConnectionSlot;
@@ -18,7 +19,7 @@ use rustls::NamedGroup;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
-    runtime::{Builder, Handle, Runtime},
+    runtime::Handle,
     sync::{mpsc, watch},
     task::JoinSet,
     time::timeout,
@@ -40,16 +41,7 @@ const MAX_HEADER_BYTES: usize = 16 << 10;
 pub(crate) struct Listener {
     socket: TcpListener,
     shared: Arc<Shared>,
-    runtime: PortalRuntime,
-}
-
-/// Stops without blocking, which a plain runtime cannot do inside an asynchronous task.
-struct PortalRuntime(Option<Runtime>);
-
-impl Drop for PortalRuntime {
-    fn drop(&mut self) {
-        self.0.take().into_iter().for_each(Runtime::shutdown_background);
-    }
+    runtime: PortRuntime,
 }
 
 struct Shared {
@@ -66,18 +58,13 @@ impl Listener {
         let (visitors, site) = (Visitors::new(site.context.limits.max_connections), Arc::new(site));
         let shared =
             Shared { tls, router: router(Arc::clone(&site)), site, visitors, main: Handle::current() };
-        let runtime =
-            Builder::new_multi_thread().worker_threads(1).thread_name("portal").enable_all().build()?;
-        let (handle, runtime) = (runtime.handle().clone(), PortalRuntime(Some(runtime)));
-        let _entered = handle.enter();
-        Ok(Self { socket: TcpListener::from_std(socket.into_std()?)?, shared: Arc::new(shared), runtime })
+        let (runtime, socket) = PortRuntime::start("portal", 1, socket)?;
+        Ok(Self { socket, shared: Arc::new(shared), runtime })
     }
 
     pub(crate) async fn serve(self, closing: watch::Receiver<bool>) {
         let Self { socket, shared, runtime } = self;
-        if let Some(runtime) = &runtime.0 {
-            runtime.spawn(Self::accept(socket, shared, closing)).await.ok();
-        }
+        runtime.run(Self::accept(socket, shared, closing)).await;
     }
 
     async fn accept(socket: TcpListener, shared: Arc<Shared>, mut closing: watch::Receiver<bool>) {

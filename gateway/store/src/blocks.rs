@@ -120,7 +120,7 @@ pub(crate) struct Packer {
 #[derive(Default)]
 struct Group {
     /// The earlier pieces, compressed to save memory until the file is written.
-    earlier: Vec<u8>,
+    earlier: Vec<Box<[u8]>>,
     pieces: Vec<u8>,
     /// Hash of the batch most recently added to this block.
     last: Option<[u8; 32]>,
@@ -137,7 +137,7 @@ impl Group {
         if earlier.is_empty() {
             return Ok(last);
         }
-        Ok([zstd::stream::decode_all(&*earlier).map_err(unavailable)?, last].concat())
+        Ok([zstd::stream::decode_all(&*earlier.concat()).map_err(unavailable)?, last].concat())
     }
 }
 
@@ -163,7 +163,9 @@ impl Packer {
             group.measured.add(hour, sample);
             self.weight += usize::from(is_new) * ROW;
         }
-        let hash = piece.batch().map(|batch| batch.hash());
+        // Sources without a login have no hash chain, so their next piece has no link to omit.
+        let is_chained = piece.previous != Some([0; 32]);
+        let hash = is_chained.then(|| piece.batch()).flatten().map(|batch| batch.hash());
         if piece.previous == group.last {
             piece.previous = None;
         }
@@ -172,9 +174,12 @@ impl Packer {
         self.weight += bytes.len();
         let length = u32::try_from(bytes.len()).map_err(damaged)?;
         if !group.pieces.is_empty() && group.pieces.len() + bytes.len() + size_of::<u32>() > UNCOMPRESSED {
-            group.earlier.extend(self.compressor.compress(&group.pieces).map_err(unavailable)?);
+            group
+                .earlier
+                .push(self.compressor.compress(&group.pieces).map_err(unavailable)?.as_slice().into());
             group.pieces.clear();
         }
+        group.pieces.reserve_exact(UNCOMPRESSED.saturating_sub(group.pieces.len()));
         group.pieces.extend(length.to_le_bytes());
         group.pieces.extend(bytes);
         Ok(())

@@ -77,7 +77,7 @@ impl Piece<'_> {
     /// # Errors
     /// [`crate::StoreError::Damaged`].
     pub(crate) fn encode(&self) -> Result<Vec<u8>> {
-        postcard::to_allocvec(self).map_err(damaged)
+        postcard::to_extend(self, Vec::with_capacity(512)).map_err(damaged)
     }
 
     /// # Errors

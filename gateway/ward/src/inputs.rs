@@ -61,13 +61,10 @@ impl Report {
 }
 
 /// The hash chain stays empty: the gateway would compute it itself, so it would prove nothing about the source.
-fn batches(samples: &[Sample]) -> Arc<Vec<VitalsBatch>> {
-    Arc::new(
-        samples
-            .chunks(MAX_SAMPLES)
-            .map(|samples| VitalsBatch { previous: [0; 32], samples: samples.into() })
-            .collect(),
-    )
+fn batches(samples: Vec<Sample>) -> Arc<Vec<VitalsBatch>> {
+    let (count, mut samples) = (samples.len().div_ceil(MAX_SAMPLES), samples.into_iter());
+    let batch = |_| VitalsBatch { previous: [0; 32], samples: samples.by_ref().take(MAX_SAMPLES).collect() };
+    Arc::new((0..count).map(batch).collect())
 }
 
 /// A source's session for one patient. Gateway shutdown waits until all clones of it are dropped.
@@ -164,12 +161,12 @@ impl Feed {
     /// [`Fault::DeniedUnknown`] if the source has been unassigned; [`Fault::LocalStorage`] if its rows are damaged.
     pub async fn store(
         &self,
-        samples: &[Sample],
+        samples: Vec<Sample>,
         delay: Duration,
         own_rows: impl FnOnce(&WriteTx<'_>) -> Result<(), StoreError> + Clone + Send + 'static,
     ) -> Result<(), Fault> {
         let (ward, batches) = (&self.seat.ward, batches(samples));
-        let alarms = samples.is_empty().then(|| (Arc::clone(&ward.state), self.patient().clone()));
+        let alarms = batches.is_empty().then(|| (Arc::clone(&ward.state), self.patient().clone()));
         let own_rows = move |ledger: &WriteTx<'_>| {
             own_rows(ledger)?;
             alarms.map_or(Ok(()), |(state, patient)| crate::vitals::save_alarms(&state, &patient, ledger))
@@ -248,7 +245,7 @@ impl InputService<'_> {
             crate::vitals::save_alarms(&state, &patient, ledger)
         };
         self.ward
-            .store_vitals(device, batches(&samples), Duration::ZERO, rows)
+            .store_vitals(device, batches(samples), Duration::ZERO, rows)
             .await?
             .map(drop)
             .ok_or(Fault::LocalStorage)

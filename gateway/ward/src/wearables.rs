@@ -183,7 +183,7 @@ impl DeviceService<'_> {
             None => {
                 let connected = state.devices.iter().filter(|(id, _)| state.sessions.is_connected(**id));
                 let unset = connected.filter(|(_, device)| device.uptime.has_no_time() && device.takes_clock);
-                unset.map(|(id, _)| *id).collect()
+                Vec::from_iter(unset.map(|(id, _)| *id).collect::<std::collections::BTreeSet<_>>())
             }
         };
         for &device in &devices {
@@ -280,8 +280,8 @@ impl DeviceService<'_> {
         let mut state = self.ward.state();
         let kept_live = state
             .devices
-            .worn_devices()
-            .any(|(patient, id)| id == device && state.monitor.needs_live(state.context(), patient, id));
+            .wearer(device)
+            .is_some_and(|patient| state.monitor.needs_live(state.context(), patient, device));
         state.devices.set_kept_live(device, kept_live);
         if kept_live { Some(Settings::LIVE) } else { stored }
     }

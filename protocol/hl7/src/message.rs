@@ -8,7 +8,7 @@ use thiserror::Error;
 
 use crate::{
     CodeMap, MonitorAlarm, Observation, Refused, Time,
-    segment::{Fields, printable},
+    segment::{Fields, lines, printable},
 };
 
 /// A segment is read up to this many bytes. Longer ones hold waveforms or documents.
@@ -81,7 +81,7 @@ impl Message {
     pub fn decode(bytes: &[u8], zone: &TimeZone, codes: &CodeMap) -> Self {
         let latin_1 = |_| Cow::Owned(bytes.iter().copied().map(char::from).collect());
         let text = str::from_utf8(bytes).map_or_else(latin_1, Cow::Borrowed);
-        let lines = text.split(['\r', '\n']).map(|line| line.trim_matches([' ', '\u{feff}']));
+        let lines = lines(&text).map(|line| line.trim_matches([' ', '\u{feff}']));
         let lines = lines.filter(|line| !line.is_empty());
         let mut lines =
             lines.map(|line| line.get(..line.floor_char_boundary(MAX_SEGMENT)).unwrap_or_default());

@@ -45,7 +45,7 @@ impl Frames {
         if self.buffer.first().is_some_and(|byte| *byte != START) {
             return Err(FrameError::Unframed);
         }
-        let end = self.buffer.iter().skip(self.searched).position(|byte| *byte == END);
+        let end = memchr::memchr(END, self.buffer.get(self.searched..).unwrap_or_default());
         let length = end.map_or(self.buffer.len(), |end| self.searched + end);
         if length > MAX_MESSAGE + 1 {
             return Err(FrameError::TooLarge);
@@ -59,7 +59,7 @@ impl Frames {
         self.searched = 0;
         message.pop();
         // A sender that abandons a message begins a new frame.
-        message.drain(..=message.iter().rposition(|byte| *byte == START).unwrap_or_default());
+        message.drain(..=memchr::memrchr(START, &message).unwrap_or_default());
         Ok(Some(message))
     }
 }

@@ -73,17 +73,19 @@ fn decimal((value, places): Number) -> Option<Decimal> {
 }
 
 /// The code of an observation: the first one that the gateway knows, or else the first standard one, or a local one.
-fn code(obx: &Fields<'_>, map: &CodeMap) -> Code {
-    let (id, system) = (obx.part(3, 1), obx.part(3, 3));
+fn code([id, _, system, other_id, _, other_system]: [&str; 6], map: &CodeMap) -> Code {
     let mapped = map.get(id).and_then(|mapping| mapping.code).map(Code::Mdc);
-    let all = [mapped, codes::standard(id, system), codes::standard(obx.part(3, 4), obx.part(3, 6))];
-    let found = all.into_iter().flatten().min_by_key(|code| codes::meaning(code, "").is_none());
+    let all = [mapped, codes::standard(id, system), codes::standard(other_id, other_system)];
+    let found = all
+        .into_iter()
+        .flatten()
+        .reduce(|best, next| std::cmp::min_by_key(best, next, |code| codes::meaning(code, "").is_none()));
     found.unwrap_or_else(|| Code::local(&format!("{id}/{system}")))
 }
 
 /// The value, with the components of a structured numeric joined, such as `< 30` or `120/80`.
 fn value_text<'m>(obx: &Fields<'m>) -> Cow<'m, str> {
-    let mut parts = (1..=4).map(|at| obx.part(5, at)).filter(|part| !part.is_empty());
+    let mut parts = obx.parts::<4>(5).into_iter().filter(|part| !part.is_empty());
     parts.next().map_or(Cow::Borrowed(""), |first| {
         parts.fold(first.into(), |text, part| {
             format!("{text}{}{part}", if number(first).is_some() { '/' } else { ' ' }).into()
@@ -104,17 +106,17 @@ impl Observation {
         (own_time, default_time): (Option<Time>, Option<Time>),
         map: &CodeMap,
     ) -> Vec<Result<Self, Refused>> {
-        let code = code(obx, map);
-        let label = printable(if obx.part(3, 2).is_empty() { obx.part(3, 1) } else { obx.part(3, 2) });
+        let identifier @ [id, name, ..] = obx.parts::<6>(3);
+        let (code, label) = (code(identifier, map), if name.is_empty() { id } else { name });
         let is_spot = obx.repeats(17, 1).chain(obx.repeats(17, 2)).any(|method| {
             ["APERIODIC", "Manual", "MMEAS"].iter().any(|spot| spot.eq_ignore_ascii_case(method))
         });
         let one = |code: Code, text: &str| {
-            let meaning = codes::meaning(&code, &label);
-            let is_declared = map.contains_key(obx.part(3, 1));
+            let meaning = codes::meaning(&code, label);
+            let is_declared = map.contains_key(id);
             let refuse = |reason| {
                 let is_vital_sign = meaning.is_some() || !is_declared && may_be_pressure(text);
-                Refused { label: label.clone(), reason, is_vital_sign }
+                Refused { label: printable(label), reason, is_vital_sign }
             };
             let has_digits = text.bytes().any(|byte| byte.is_ascii_digit());
             let found = if is_invalid(obx) || !has_digits {
@@ -132,7 +134,7 @@ impl Observation {
             let mode = meaning.map_or(Mode::Continuous, |meaning| meaning.mode);
             Ok(Self {
                 code,
-                label: label.clone(),
+                label: printable(label),
                 known: meaning.map(|meaning| meaning.known),
                 rank: meaning.map_or(usize::MAX, |meaning| meaning.rank),
                 value: value.and_then(decimal),
@@ -155,20 +157,21 @@ impl Observation {
             let codes = [KnownQuantity::SYSTOLIC, KnownQuantity::DIASTOLIC, KnownQuantity::MEAN_PRESSURE];
             return codes.iter().zip(values).map(|(known, text)| one(known.code.into(), text)).collect();
         }
-        let is_wanted = |read: &Result<Self, _>| {
-            !read.as_ref().is_ok_and(|read| read.known.is_none() && read.value.is_none())
-        };
-        [one(code, &value_text(obx))].into_iter().filter(is_wanted).collect()
+        match one(code, &value_text(obx)) {
+            Ok(Self { known: None, value: None, .. }) => Vec::new(),
+            read => vec![read],
+        }
     }
 }
 
 fn known_unit(obx: &Fields<'_>) -> Option<&'static str> {
-    let id = if obx.part(6, 1).is_empty() { obx.part(6, 2) } else { obx.part(6, 1) };
-    codes::unit(id, obx.part(6, 3)).or_else(|| codes::unit(obx.part(6, 4), obx.part(6, 6)))
+    let [id, name, system, other_id, _, other_system] = obx.parts(6);
+    codes::unit(if id.is_empty() { name } else { id }, system).or_else(|| codes::unit(other_id, other_system))
 }
 
 fn unit_name<'m>(obx: &Fields<'m>) -> &'m str {
-    if obx.part(6, 2).is_empty() { obx.part(6, 1) } else { obx.part(6, 2) }
+    let [id, name] = obx.parts(6);
+    if name.is_empty() { id } else { name }
 }
 
 /// The unit of an unknown code. One that is not UCUM becomes an annotation, such as `{MDC_DIM_HZ}`.

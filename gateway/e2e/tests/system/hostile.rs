@@ -81,7 +81,7 @@ fn idle_connection_flood_does_not_block_clients() {
 
 #[test]
 fn commands_and_alerts_work_at_the_connection_limit() {
-    let ward = Ward::launched(TestHost::new(), &["prlimit", "--nofile=60:60"], &[]);
+    let ward = Ward::launched(TestHost::new(), &["prlimit", "--nofile=68:68"], &[]);
     let patient = ward.pair("P001", &[]);
     // Exceed the connection limit. The excess connections wait until earlier ones are closed.
     let _silent: Vec<TcpStream> = (0..60).map(|_| TcpStream::connect(&ward.wearables).unwrap()).collect();

@@ -323,7 +323,10 @@ impl Connection {
 
 /// Returns the available bytes and the number that the transport received. No bytes are available while a TLS record is
 /// incomplete. An idle connection holds no buffer.
-async fn read(reader: &mut (impl AsyncRead + Unpin), meter: Option<&Meter>) -> io::Result<(Vec<u8>, usize)> {
+pub(crate) async fn read(
+    reader: &mut (impl AsyncRead + Unpin),
+    meter: Option<&Meter>,
+) -> io::Result<(Vec<u8>, usize)> {
     poll_fn(|context| {
         let mut room = [MaybeUninit::uninit(); 16 * 1024];
         let mut room = ReadBuf::uninit(&mut room);

@@ -1,9 +1,15 @@
 //! The port for bedside monitors, which send HL7 v2 messages over MLLP. Each message is answered before the next is
 //! read.
 
+mod coalescing;
 pub mod settings;
 
-use std::{io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    io,
+    net::SocketAddr,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use gateway_model::exit;
 use gateway_ward::{Ward, hl7_monitors::Received};
@@ -11,15 +17,20 @@ use hl7::{
     Header, Message, Outcome, acknowledgement,
     mllp::{Frames, frame},
 };
-use host::{entropy::random_bytes, exit::ExitError};
+use host::{entropy::random_bytes, exit::ExitError, lock};
 use tokio::{
-    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
+    io::{AsyncRead, AsyncWrite, AsyncWriteExt},
     net::{TcpListener, TcpStream},
+    runtime::Builder,
     task::JoinSet,
     time::{Instant, sleep, timeout, timeout_at},
 };
 
-use self::settings::{Allowed, Hl7Settings};
+use self::{
+    coalescing::{Coalescing, PAUSE},
+    settings::{Allowed, Hl7Settings},
+};
+use crate::{connection::read, runtime::PortRuntime};
 
 /// The time limit for a TLS handshake, for the rest of a frame, and for sending an answer.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -29,7 +40,10 @@ const IDLE_TIMEOUT: Duration = Duration::from_mins(30);
 const GROUP_COMMIT_DELAY: Duration = Duration::from_millis(250);
 
 /// The bound listener for HL7 monitors.
-pub struct Hl7Port {
+pub struct Hl7Port(PortRuntime, Acceptor);
+
+struct Acceptor {
+    coalescing: Arc<Mutex<Coalescing>>,
     listener: TcpListener,
     peers: Vec<Arc<Allowed>>,
     places: usize,
@@ -38,7 +52,7 @@ pub struct Hl7Port {
 
 impl std::fmt::Debug for Hl7Port {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.listener.fmt(f)
+        self.1.listener.fmt(f)
     }
 }
 
@@ -57,19 +71,33 @@ impl Hl7Port {
         let refused = |error| exit::unavailable(format!("[hl7] cannot listen on {wanted}: {error}"));
         let listener = TcpListener::bind(wanted).await.map_err(refused)?;
         ward.hl7().open(listener.local_addr().map_err(refused)?);
-        Ok(Some(Self {
-            listener,
-            peers: peers.into_iter().map(Arc::new).collect(),
-            places,
-            ward: Arc::clone(ward),
-        }))
+        let coalescing = Arc::<Mutex<Coalescing>>::default();
+        let (traffic, shared) = (Arc::clone(&coalescing), Arc::clone(ward));
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "the port's own thread is idle, and a timer would not keep it asleep"
+        )]
+        let pause = move || {
+            let may_pause = lock(&traffic).may_pause(shared.now().mono);
+            if may_pause && !shared.hl7().is_opening_sessions() {
+                std::thread::sleep(PAUSE);
+            }
+        };
+        let mut builder = Builder::new_multi_thread();
+        builder.worker_threads(1).thread_name("hl7").on_thread_park(pause);
+        let (runtime, listener) = PortRuntime::build(&mut builder, listener).map_err(refused)?;
+        let peers = peers.into_iter().map(Arc::new).collect();
+        Ok(Some(Self(runtime, Acceptor { coalescing, listener, peers, places, ward: Arc::clone(ward) })))
     }
 
     /// Serves the listed peers until the future is dropped.
     pub async fn serve(self) {
-        tokio::join!(self.accept(), self.ward.hl7().run_upkeep());
+        let Self(runtime, acceptor) = self;
+        runtime.run(async move { tokio::join!(acceptor.accept(), acceptor.ward.hl7().run_upkeep()).0 }).await;
     }
+}
 
+impl Acceptor {
     async fn accept(&self) {
         let mut connections = JoinSet::new();
         loop {
@@ -88,8 +116,12 @@ impl Hl7Port {
                     self.ward.hl7().refuse(source, "there are too many connections");
                 }
                 Some(allowed) => {
-                    let connection =
-                        Connection { ward: Arc::clone(&self.ward), allowed: Arc::clone(allowed), source };
+                    let connection = Connection {
+                        ward: Arc::clone(&self.ward),
+                        allowed: Arc::clone(allowed),
+                        source,
+                        coalescing: Arc::clone(&self.coalescing),
+                    };
                     connections.spawn(connection.serve(stream));
                 }
             }
@@ -101,6 +133,7 @@ struct Connection {
     ward: Arc<Ward>,
     allowed: Arc<Allowed>,
     source: SocketAddr,
+    coalescing: Arc<Mutex<Coalescing>>,
 }
 
 impl Connection {
@@ -120,15 +153,16 @@ impl Connection {
     }
 
     async fn converse(&self, mut stream: impl AsyncRead + AsyncWrite + Unpin) -> io::Result<()> {
-        let (mut frames, mut buffer) = (Frames::default(), [0; 2_048]);
+        let mut frames = Frames::default();
         let (mut answered, mut frame_deadline) = (Instant::now(), None);
         let reason = loop {
             match frames.next_message() {
                 Err(error) => break error.to_string(),
                 Ok(Some(bytes)) => {
+                    let gap = answered.elapsed();
+                    lock(&self.coalescing).count(gap, self.ward.now().mono);
                     // A sender that sends again at once has a backlog or many beds, so its commit must not wait.
-                    let answer =
-                        Box::pin(self.process(bytes, (answered.elapsed() / 2).min(GROUP_COMMIT_DELAY))).await;
+                    let answer = Box::pin(self.process(bytes, (gap / 2).min(GROUP_COMMIT_DELAY))).await;
                     if let Some((header, outcome)) = answer {
                         self.answer(&mut stream, &header, &outcome).await?;
                     }
@@ -141,10 +175,10 @@ impl Connection {
                     } else {
                         answered + IDLE_TIMEOUT
                     };
-                    match timeout_at(deadline, stream.read(&mut buffer)).await {
+                    match timeout_at(deadline, read(&mut stream, None)).await {
                         Err(_) if is_in_frame => break "the message did not end within 10 s".into(),
-                        Err(_) | Ok(Ok(0)) => return Ok(()),
-                        Ok(count) => frames.extend(buffer.get(..count?).unwrap_or_default()),
+                        Err(_) => return Ok(()),
+                        Ok(received) => frames.extend(&received?.0),
                     }
                 }
             }
@@ -157,11 +191,12 @@ impl Connection {
     async fn process(&self, bytes: Vec<u8>, delay: Duration) -> Option<(Header, Outcome)> {
         let Allowed { peer, zone, codes, .. } = &*self.allowed;
         let Message { header, beds } = Message::decode(&bytes, zone, codes);
+        drop(bytes);
         let outcome = match beds {
             Ok(beds) => {
                 self.ward
                     .hl7()
-                    .receive(Received { peer, source: self.source, header: &header, beds: &beds, delay })
+                    .receive(Received { peer, source: self.source, header: &header, delay }, beds)
                     .await
             }
             Err(_) if header.kind[0] == "ACK" => return None,
@@ -190,6 +225,8 @@ impl Connection {
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::AsyncReadExt;
+
     use super::*;
 
     #[tokio::test]
@@ -199,7 +236,8 @@ mod tests {
             toml::from_str("listen = '127.0.0.1:0'\n[[peer]]\nname = 'a'\naddress = '127.0.0.1'").unwrap();
         let (ward, allowed) =
             (gateway_ward::fixtures::ward(folder.path()), Arc::new(settings.peers().unwrap().remove(0)));
-        let connection = Connection { ward, allowed, source: "127.0.0.1:1".parse().unwrap() };
+        let connection =
+            Connection { ward, allowed, source: "127.0.0.1:1".parse().unwrap(), coalescing: Arc::default() };
         tokio::time::pause();
         for (part, expected) in [(1, "did not end within 10 s"), (300_000, "larger than 1 MiB")] {
             let ((own, other), began) = (tokio::io::duplex(1 << 20), Instant::now());

@@ -57,7 +57,7 @@ pub(super) async fn save(ward: &Ward, mut queue: mpsc::Receiver<Unsaved>) {
                 Ok(())
             };
             // Storing fails if the device was unassigned meanwhile, or for a reason that the store has already logged.
-            if feed.store(&samples, DELAY, save_connection).await.is_ok() {
+            if feed.store(samples, DELAY, save_connection).await.is_ok() {
                 kept = Some(connection);
             }
         }

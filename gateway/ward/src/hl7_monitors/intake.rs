@@ -28,13 +28,12 @@ const SPOT_REPEATS: Duration = Duration::from_hours(7 * 24);
 const CLOCK_STEP_MS: i64 = 60_000;
 const TOO_EARLY: &str = "not stored: measured before the monitor was assigned to this patient";
 
-/// A decoded message and how it arrived.
+/// A message's header, and how the message arrived.
 #[derive(Debug, Clone, Copy)]
 pub struct Received<'a> {
     pub peer: &'a Arc<Peer>,
     pub source: SocketAddr,
     pub header: &'a Header,
-    pub beds: &'a [Bed],
     /// How long its commit may wait for others without slowing the sender.
     pub delay: Duration,
 }
@@ -100,16 +99,17 @@ impl Monitor {
         let has_changed = both.any(|(now, stored)| {
             now.is_some_and(|now| stored.is_none_or(|stored| (now - stored).abs() > CLOCK_STEP_MS))
         });
-        (has_changed || self.last_cuff != self.stored.last_cuff).then(|| Row::Monitor(self.updated().clone()))
+        (has_changed || self.last_cuff != self.stored.last_cuff)
+            .then(|| Row::Monitor(self.updated().clone().into()))
     }
 }
 
 impl Hl7Service<'_> {
     /// Processes a message, and returns the answer for its sender. `AA` means that its values are stored.
-    pub async fn receive(self, message: Received<'_>) -> Outcome {
+    pub async fn receive(self, message: Received<'_>, beds: Vec<Bed>) -> Outcome {
         let (mut outcome, mut commits) = (Outcome::Accepted, Vec::new());
-        for bed in message.beds {
-            match self.receive_bed(message, bed).await {
+        for bed in beds {
+            match self.receive_bed(message, &bed).await {
                 Ok(commit) => commits.push(commit),
                 Err(refusal) => outcome = refusal,
             }
@@ -250,7 +250,7 @@ impl Hl7Service<'_> {
             return Ok(Some((feed, false)));
         }
         self.end_sessions();
-        let attached = self.ward.inputs().attach(id, &source.to_string(), peer.cadence).await;
+        let attached = Box::pin(self.ward.inputs().attach(id, &source.to_string(), peer.cadence)).await;
         let feed = attached
             .map_err(|_| Outcome::Rejected("the gateway is stopping or cannot read its database".into()))?;
         if let Some(monitor) = self.registry().monitors.get_mut(&id) {

@@ -65,6 +65,11 @@ impl<'a> Hl7Service<'a> {
         self.registry().listen = Some(listen);
     }
 
+    /// Whether monitors are waiting for their sessions, which open one at a time.
+    pub fn is_opening_sessions(self) -> bool {
+        self.ward.hl7_sessions.try_lock().is_err()
+    }
+
     /// Reports a connection or message that was refused before a monitor was known.
     pub fn refuse(self, source: SocketAddr, reason: &str) {
         self.registry().refused = Some((self.ward.now().mono, format!("{}: {reason}", source.ip())));

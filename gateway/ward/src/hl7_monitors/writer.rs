@@ -29,7 +29,7 @@ pub(super) enum Row {
     Decided(String, i64),
     /// A patient id, and whether staff confirmed it.
     AcceptedId(String, bool),
-    Monitor(Hl7Monitor),
+    Monitor(Box<Hl7Monitor>),
     Seen(UnixMillis),
 }
 
@@ -75,7 +75,7 @@ impl Writer {
                 let own = move |ledger: &WriteTx<'_>| {
                     rows.iter().try_for_each(|row| row.write(device, &patient, ledger))
                 };
-                let stored = Box::pin(feed.store(&samples, delay, own)).await;
+                let stored = Box::pin(feed.store(samples, delay, own)).await;
                 let Some(ward) = ward.upgrade() else { return };
                 let mut registry = lock(&ward.hl7);
                 registry.is_stalled = false;

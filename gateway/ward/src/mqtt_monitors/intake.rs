@@ -223,7 +223,8 @@ impl MqttService<'_> {
             }
             marks.iter().try_for_each(|marks| ledger.update_replay_window(marks))
         };
-        let stored = feed.store(&samples, GROUP_COMMIT_DELAY, with_them).await;
+        let count = samples.len();
+        let stored = feed.store(samples, GROUP_COMMIT_DELAY, with_them).await;
         let (now, mut hospital) = (self.ward.now(), self.hospital());
         match &stored {
             Ok(_) => {
@@ -233,7 +234,7 @@ impl MqttService<'_> {
             Err(fault) => {
                 let why =
                     if *fault == Fault::DeniedUnknown { Refusal::NoPatient } else { Refusal::NotStored };
-                samples.iter().for_each(|_| hospital.drop_message(Some(name.clone()), why, now.mono));
+                (0..count).for_each(|_| hospital.drop_message(Some(name.clone()), why, now.mono));
             }
         }
         stored.is_ok()

@@ -57,6 +57,10 @@ use self::{
 };
 use crate::state::{monitor::StoredAlarms, sessions::Revoked};
 
+/// A map for ids that are looked up with every sample. Its seed is fixed, so that simulations repeat. Only admitted patients
+/// and authorised sources become keys.
+pub(crate) type IdMap<K, V> = std::collections::HashMap<K, V, foldhash::fast::FixedState>;
+
 #[derive(Debug)]
 pub(crate) struct State {
     pub(crate) directory: Directory,

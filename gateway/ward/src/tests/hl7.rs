@@ -63,11 +63,11 @@ impl Scene {
     async fn deliver_from(&self, peer: Peer, text: &str) -> Outcome {
         let Message { header, beds } = Message::decode(text.as_bytes(), &TimeZone::UTC, &CodeMap::new());
         let peer = &Arc::new(peer);
-        let (source, beds) = ("127.0.0.1:1".parse().unwrap(), &beds.unwrap());
+        let (source, beds) = ("127.0.0.1:1".parse().unwrap(), beds.unwrap());
         self.0
             .ward
             .hl7()
-            .receive(Received { peer, source, header: &header, beds, delay: Duration::ZERO })
+            .receive(Received { peer, source, header: &header, delay: Duration::ZERO }, beds)
             .await
     }
 
@@ -235,6 +235,7 @@ async fn screens_and_news2_use_the_worse_of_cuff_and_line() {
         (60, 120, 20, "60!", 60),
         (60, 120, 700, "120/--", 120),
         (120, 60, 20, "60/--!", 60),
+        (60, 210, 20, "60!", 60),
         (210, 60, 20, "60/--!", 60),
         (120, 115, 20, "115/--", 115),
     ] {
@@ -247,6 +248,16 @@ async fn screens_and_news2_use_the_worse_of_cuff_and_line() {
         let shown = gateway_model::bed::Bed { patient: &bed, later: Duration::ZERO }.pressure_cell();
         assert_eq!((shown.trim(), signs.get(gateway_model::news2::Part::Systolic)), (cell, Some(scored)));
     }
+}
+
+#[tokio::test]
+async fn newer_normal_cuff_hides_no_low_line() {
+    let scene = Scene::new().await;
+    for rows in [pressure(150_037, 60, ""), pressure(150_021, 120, "")] {
+        scene.stream(1, "42", &rows).await;
+    }
+    let bed = people::beds(&scene.0.ward).await.remove(0);
+    assert_eq!(gateway_model::bed::Bed::new(&bed, Duration::ZERO).pressure_cell(), "60/--!");
 }
 
 #[tokio::test]

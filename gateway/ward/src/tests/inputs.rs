@@ -49,7 +49,7 @@ async fn new_input_alarms_before_its_sample_is_stored() {
     let feed = attach(&ward, "P001").await;
     let sample = feed.submit(shock(&ward));
     assert_eq!(beds(&ward).await[0].needs[0].priority, ::alarms::Priority::High);
-    feed.store(&[sample], Duration::ZERO, |_| Ok(())).await.unwrap();
+    feed.store(vec![sample], Duration::ZERO, |_| Ok(())).await.unwrap();
     assert_eq!(ward.records().vitals(&id("P001"), None, 9).await.unwrap().len(), 1);
 }
 
@@ -88,7 +88,7 @@ async fn numbering_continues_on_reconnect_and_resets_on_reassignment() {
     ward.pairing().revoke(ClientKind::Wearable, "cuff", &by()).await.unwrap();
     let late = feed.submit(shock(&ward));
     assert!(beds(&ward).await[0].readings.is_empty());
-    assert_eq!(feed.store(&[late], Duration::ZERO, |_| Ok(())).await, Err(Fault::DeniedUnknown));
+    assert_eq!(feed.store(vec![late], Duration::ZERO, |_| Ok(())).await, Err(Fault::DeniedUnknown));
     drop(feed);
     assert_eq!(attach(&ward, "P002").await.next_seq(), first);
 }
@@ -101,7 +101,7 @@ async fn reading_that_arrives_during_shutdown_is_evaluated() {
     let feed = attach(&ward, "P001").await;
     ward.shut_down(None);
     assert!(feed.ended().is_some());
-    feed.store(&[feed.submit(shock(&ward))], Duration::ZERO, |_| Ok(())).await.unwrap();
+    feed.store(vec![feed.submit(shock(&ward))], Duration::ZERO, |_| Ok(())).await.unwrap();
     assert_eq!(ward.monitoring().alarms()[0].priority, ::alarms::Priority::High);
 }
 

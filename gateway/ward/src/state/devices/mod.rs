@@ -27,7 +27,7 @@ use self::{
     device::Device,
     ecg::Recordings,
 };
-use super::sessions::Sessions;
+use super::{IdMap, sessions::Sessions};
 
 /// A device without a login counts as missing if it has sent nothing this long after being assigned to a patient.
 const FIRST_CONTACT_TIMEOUT: Duration = Duration::from_secs(300);
@@ -51,10 +51,10 @@ type Assignments = BTreeSet<(PatientId, DeviceId)>;
 
 #[derive(Debug, Default)]
 pub(crate) struct Devices {
-    known: BTreeMap<DeviceId, Device>,
+    known: IdMap<DeviceId, Box<Device>>,
     /// The capabilities of all sources other than Vitalward wearables.
-    capabilities: BTreeMap<DeviceId, Capabilities>,
-    worn: BTreeMap<PatientId, Vec<AssignedDevice>>,
+    capabilities: IdMap<DeviceId, Capabilities>,
+    worn: IdMap<PatientId, Vec<AssignedDevice>>,
     /// The reverse of `worn`.
     wearers: BTreeMap<DeviceId, PatientId>,
     is_loaded: bool,
@@ -66,19 +66,19 @@ pub(crate) struct Devices {
 
 impl Devices {
     pub(crate) fn get(&self, device: &DeviceId) -> Option<&Device> {
-        self.known.get(device)
+        self.known.get(device).map(Box::as_ref)
     }
 
     pub(crate) fn entry(&mut self, device: DeviceId, now: Monotonic) -> &mut Device {
-        self.known.entry(device).or_insert_with(|| Device::new(now))
+        self.known.entry(device).or_insert_with(|| Device::new(now).into())
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&DeviceId, &Device)> {
-        self.known.iter()
+        self.known.iter().map(|(id, device)| (id, &**device))
     }
 
     pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (&DeviceId, &mut Device)> {
-        self.known.iter_mut()
+        self.known.iter_mut().map(|(id, device)| (id, &mut **device))
     }
 
     pub(crate) fn register(

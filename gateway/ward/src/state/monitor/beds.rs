@@ -21,6 +21,8 @@ use protocol::{
     vitals::{Code, KnownQuantity, Quantity, Sample},
 };
 
+use crate::state::IdMap;
+
 /// A sample timestamp further in the future than this is not trusted. The device probably got its time from a wrong
 /// gateway clock.
 const MAX_FUTURE_SKEW: Duration = Duration::from_secs(60);
@@ -72,10 +74,6 @@ impl LatestSample {
         SampleView::new(&self.device.to_string(), self.received, &self.sample, self.dated)
     }
 
-    fn codes(&self) -> impl Iterator<Item = &Code> {
-        self.sample.quantities.iter().map(|quantity| &quantity.code)
-    }
-
     /// Whether the sample shows that the device is in contact with a body.
     pub(crate) fn is_worn(&self) -> bool {
         has_body_contact(&self.sample) == Some(true)
@@ -95,7 +93,7 @@ pub(crate) struct Reading<'a> {
 
 /// The latest samples of each patient since start-up, by device and newest first.
 #[derive(Debug, Default)]
-pub(crate) struct Beds(BTreeMap<PatientId, BTreeMap<DeviceId, Vec<LatestSample>>>);
+pub(crate) struct Beds(IdMap<PatientId, BTreeMap<DeviceId, Vec<LatestSample>>>);
 
 impl Beds {
     pub(crate) fn update(
@@ -147,7 +145,7 @@ impl Beds {
         kept.insert(0, newest(sample.clone()));
         let mut known = BTreeSet::new();
         kept.retain(|newest| {
-            let codes = newest.codes().cloned();
+            let codes = kinds(&newest.sample).map(|(code, is_line, _)| (code.clone(), is_line));
             codes.fold(known.is_empty(), |has_news, code| known.insert(code) || has_news)
         });
         kept.truncate(MAX_SAMPLES_PER_DEVICE);
@@ -241,12 +239,14 @@ impl Beds {
             for from in kept {
                 for quantity in from.sample.quantities.iter().filter(|quantity| is_wanted(&quantity.code)) {
                     // Skip this device's older values of the same quantity.
-                    if kept.len() > 1 && !seen.insert(&quantity.code) {
+                    if kept.len() > 1 && !seen.insert((&quantity.code, is_arterial(quantity))) {
                         continue;
                     }
                     let has_value = quantity.reading.is_ok() && from.is_current(now);
                     let finding = Rhythm::of(std::slice::from_ref(quantity)).and_then(Result::ok);
-                    let rank = (has_value, finding.filter(|_| has_value), from.rank(is_worn, now));
+                    // A cuff beside a line is shown as a spot reading.
+                    let is_line = has_value && is_arterial(quantity);
+                    let rank = (has_value, is_line, finding.filter(|_| has_value), from.rank(is_worn, now));
                     let reading = Reading { from, quantity };
                     match best.iter_mut().find(|(_, known)| known.quantity.code == quantity.code) {
                         Some(known) if rank > known.0 => *known = (rank, reading),
@@ -310,13 +310,14 @@ pub(super) fn find_quantity<'a>(sample: &'a Sample, known: &KnownQuantity) -> Op
     sample.quantities.iter().find(|quantity| quantity.code == known.code)
 }
 
-/// What a sample measures, and in which units.
-fn kinds(sample: &Sample) -> impl Iterator<Item = (&Code, &String)> {
-    sample.quantities.iter().map(|quantity| (&quantity.code, &quantity.unit))
+/// What a sample measures, whether by an arterial line, and in which units.
+fn kinds(sample: &Sample) -> impl Iterator<Item = (&Code, bool, &String)> {
+    sample.quantities.iter().map(|quantity| (&quantity.code, is_arterial(quantity), &quantity.unit))
 }
 
-/// Sort key for competing readings: has a current value, rhythm severity, is current, is worn, and age if stale.
-type Rank = (bool, Option<Rhythm>, (bool, bool, Reverse<Duration>));
+/// Sort key for competing readings: has a current value, is arterial, rhythm severity, is current, is worn, and age if
+/// stale.
+type Rank = (bool, bool, Option<Rhythm>, (bool, bool, Reverse<Duration>));
 
 #[cfg(test)]
 mod tests {

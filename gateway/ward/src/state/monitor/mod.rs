@@ -44,16 +44,16 @@ pub use self::{
     technical::BATTERY_LOW,
     views::{BedMetrics, Value},
 };
-use super::context::Context;
+use super::{IdMap, context::Context};
 
 /// For each patient, when various monitoring events last occurred.
 #[derive(Debug, Default)]
 struct LastSeen {
     /// When a device was last assigned or removed. Missing data is counted from then, unless an open alarm began
     /// earlier.
-    changed: BTreeMap<PatientId, Monotonic>,
+    changed: IdMap<PatientId, Monotonic>,
     /// When a device last detected body contact.
-    felt: BTreeMap<PatientId, Monotonic>,
+    felt: IdMap<PatientId, Monotonic>,
     /// When the patient was last on standby.
     rested: BTreeMap<PatientId, Monotonic>,
     /// When lost samples were last detected.
@@ -76,10 +76,10 @@ pub(crate) struct Monitor {
     fresh: Option<[BTreeSet<PatientId>; 2]>,
     charts: BTreeMap<PatientId, Chart>,
     /// The evaluation of each patient's vital signs against their alarm limits.
-    watches: BTreeMap<PatientId, SignEvaluator>,
+    watches: IdMap<PatientId, SignEvaluator>,
     /// The evaluation of the backlog that a reassigned device still holds for its previous wearer.
     former: BTreeMap<DeviceId, (PatientId, SignEvaluator)>,
-    monitoring: BTreeMap<PatientId, Monitoring>,
+    monitoring: IdMap<PatientId, Monitoring>,
     /// Patients whose monitoring state has changed since it was stored.
     unsaved: BTreeSet<PatientId>,
     /// Devices with an abnormal spot reading that must be stored before their upload is acknowledged.
@@ -87,7 +87,7 @@ pub(crate) struct Monitor {
     /// Discharged patients who still have an alarm, which needs their name and room.
     departed: BTreeMap<PatientId, Person>,
     /// Whether each device's ECG, oximeter and thermometer have given a signal.
-    sensors: BTreeMap<DeviceId, [bool; 3]>,
+    sensors: IdMap<DeviceId, [bool; 3]>,
     last: LastSeen,
     /// A superseded primary's alarms that were processed, so that a retry after a failed write raises none twice.
     adopted: BTreeSet<Fingerprint>,

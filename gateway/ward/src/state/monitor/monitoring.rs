@@ -88,7 +88,7 @@ impl Monitor {
             of_spots,
         } = loaded;
         self.default_limits = default_limits;
-        (self.times, self.reminders, self.monitoring) = (times, reminders, monitoring);
+        (self.times, self.reminders, self.monitoring) = (times, reminders, monitoring.into_iter().collect());
 
         self.departed = departed.into_iter().map(|person| (person.patient.clone(), person)).collect();
         let open = alarms.iter().map(|alarm| Episode { alarm: alarm.clone(), ended: None });
