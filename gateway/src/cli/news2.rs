@@ -1,6 +1,6 @@
 //! `gateway observe` and `gateway news2`: record observations and show NEWS2 scores.
 
-use std::path::Path;
+use std::{collections::BTreeSet, path::Path};
 
 use alarms::Priority;
 use gateway_console::{observed::ObservationArgs, table::table};
@@ -78,8 +78,21 @@ pub(super) async fn news2(
             common.output(score, format_score(score).trim_end())?;
             print_urgent_alarms(common, &score.patient).await
         }
-        (None, None) => common.print_visible(op::News2 { patient: None }, format_scores).await,
+        (None, None) => {
+            common.print_visible(op::News2 { patient: None }, format_scores).await?;
+            if common.json { Ok(()) } else { print_urgent_patients(common).await }
+        }
     }
+}
+
+async fn print_urgent_patients(common: &CommonArgs) -> Result<(), ExitError> {
+    let alarms = common.call(op::Alarms { past: None, patient: None }).await.unwrap_or_default();
+    let urgent = alarms.into_iter().filter(|alarm| alarm.priority == Priority::High);
+    let patients = Vec::from_iter(urgent.filter_map(|alarm| alarm.patient).collect::<BTreeSet<_>>());
+    if patients.is_empty() {
+        return Ok(());
+    }
+    line(&format!("RESPOND NOW, whatever the score: high-priority alarms for {}", patients.join(", ")))
 }
 
 /// Whether the argument names a file or standard input, rather than a patient.

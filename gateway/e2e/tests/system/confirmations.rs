@@ -83,6 +83,7 @@ fn alarm_lists_name_the_patient_and_report_truncation() {
         "{observed}"
     );
     assert!(ward.cli(&["news2", "P001"]).text().contains("RESPOND NOW"));
+    assert!(ward.cli(&["news2"]).text().contains("high-priority alarms for P001"));
     assert!(ward.cli(&["patients"]).text().contains("ALARM P001 Patient A: "));
     let count = ward.cli_json(&["alarms", "--past", "99"]).as_array().unwrap().len();
     for last in [count - 1, count] {

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use alarms::Condition;
 use gateway_model::view::{AlarmView, PatientView};
 use host::text::truncate_to_width;
 use maud::{Markup, html};
@@ -20,7 +21,9 @@ fn acuity(patient: &PatientView) -> impl Ord + use<> {
 }
 
 fn urgency(alarm: &AlarmView) -> impl Ord + use<> {
-    (alarm.priority, alarm.condition.is_arrest(), alarm.condition.is_physiological())
+    // A monitor's own alarm may be a cardiac arrest.
+    let is_diagnosis = matches!(alarm.condition, Condition::Rhythm(_) | Condition::DeviceAlarm);
+    (alarm.priority, alarm.condition.is_arrest(), is_diagnosis, alarm.condition.is_physiological())
 }
 
 /// Renders the summary. `hidden` is the number of admitted patients whom the reader may not see.
@@ -73,5 +76,20 @@ fn row(Bed { patient, person, has_scale_2, .. }: &Bed, translator: Translator, u
             td { (resuscitation) }
             td { bdi { (truncate_to_width(&allergies.replace('\n', "; "), CELL)) } }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use gateway_model::fixtures::alarm_fixture;
+
+    use super::*;
+
+    #[test]
+    fn monitors_own_alarm_precedes_a_limit_alarm() {
+        let [own, limit] = [Condition::DeviceAlarm, Condition::TooLow(alarms::Sign::SpO2)].map(|condition| {
+            urgency(&AlarmView { priority: alarms::Priority::High, ..alarm_fixture(condition, "") })
+        });
+        assert!(own > limit);
     }
 }

@@ -201,7 +201,8 @@ impl Translator {
     }
 
     pub(super) fn origin(self, origin: &str) -> String {
-        self.t(&format!("origin.{origin}")).to_owned()
+        let text = self.language.get(&format!("origin.{origin}")).unwrap_or(origin);
+        text.replace("identity unconfirmed, monitor", self.t("origin.unconfirmed"))
     }
 
     pub(super) fn alarm(self, alarm: &AlarmView) -> String {
@@ -288,6 +289,12 @@ mod tests {
     };
 
     use super::*;
+
+    #[test]
+    fn origin_that_names_a_monitor_shows_no_message_key() {
+        let origin = "identity unconfirmed, monitor A-1";
+        assert_eq!(Translator { language: Language::English }.origin(origin), origin);
+    }
 
     #[test]
     fn vitals_show_their_time_and_omit_stale_values() {

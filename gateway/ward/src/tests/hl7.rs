@@ -407,6 +407,19 @@ async fn silence_after_a_spot_check_raises_no_alarm() {
 }
 
 #[tokio::test]
+async fn spot_check_counts_towards_news2_for_four_hours_across_a_restart() {
+    let mut scene = Scene::new().await;
+    let text = scene.message("R01", "", "OBX||NM|150456^^MDC||80");
+    scene.deliver_from(Peer { takes_spot_checks: true, ..peer() }, &text).await;
+    scene.crash().await;
+    for (seconds, expected) in [(3_600, Some(80)), (4 * 3_600, None)] {
+        scene.wait(seconds);
+        let signs = scene.0.ward.with_monitor(|monitor, cx, now| monitor.measured(cx, &id("P001"), now));
+        assert_eq!(signs.get(gateway_model::news2::Part::SpO2), expected);
+    }
+}
+
+#[tokio::test]
 async fn monitor_that_fails_at_its_assignment_raises_no_data() {
     let scene = Scene::new().await;
     scene.wait(250);
