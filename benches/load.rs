@@ -79,8 +79,8 @@ fn main() -> ExitCode {
             load::mixed(&gateway, size, Duration::from_secs(2), |_| ());
             size
         } else {
-            let wearables = options.wearables.unwrap_or(if options.mixed.is_some() { 2_000 } else { 1_000 });
-            let (wearables, rounds) = (wearables.into(), options.rounds.into());
+            let usual = if options.mixed.is_some() { 2_000 } else { 1_000 };
+            let (wearables, rounds) = (options.wearables.unwrap_or(usual).into(), options.rounds.into());
             Size { patients: patients(10_000), wearables, samples: 20, rounds }
         };
         let measured = match options.mixed {
