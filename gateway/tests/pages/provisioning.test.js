@@ -296,6 +296,8 @@ test("Devices revokes a lost device and lists patients without one", async () =>
   await page.getByLabel("The device is lost or stolen").check();
   await checkAccessibility(page, "lost");
   await press(page.getByRole("dialog"), "Revoke");
+  // A revocation takes effect before its commit. The dialog closes after it.
+  await page.getByRole("dialog").waitFor({ state: "hidden" });
   await row.waitFor({ state: "detached" });
   assert.match(ward.ask("journal"), /device W2 was revoked as lost by technician/);
   for (const { id } of JSON.parse(ward.ask("wearables", "--json"))) ward.ask("revoke", "--wearable", id);
