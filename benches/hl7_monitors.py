@@ -143,6 +143,8 @@ def measure(program: str, monitors: int, seconds: int, home: Path) -> None:
     print(f"acknowledged after {waits[len(waits) // 2] * 1e3:.0f} ms, p99 {waits[len(waits) * 99 // 100] * 1e3:.0f} ms")
     if not len(waits) == stored == monitors * seconds:
         sys.exit("Not every message was accepted and stored.")
+    if monitors <= 1_000 and (cpu / seconds > 0.25 or peak > 100):
+        sys.exit("The goal of a quarter of a core and 100 MB for 1,000 monitors is missed.")
 
 
 if __name__ == "__main__":

@@ -46,7 +46,7 @@ def cli(programs: Programs) -> Iterator[str]:
 
 def members(declaration: str) -> Iterator[tuple[str, str, str]]:
     """Yields the name, type and doc comment of each field or variant of a formatted Rust type."""
-    [body] = re.findall(rf"(?s)\npub {declaration} \{{\n(.*?)\n\}}", SOURCE)
+    [body] = re.findall(rf"(?s)\n(?:pub )?{declaration} \{{\n(.*?)\n\}}", SOURCE)
     for above, name, rest in re.findall(r"(?m)((?:^    [/#].*\n)*)^    (?:pub\S* )?(\w+)(.*)", body):
         if re.search(r"#\[serde.*\b(skip|skip_serializing|untagged)\b", above):
             continue
@@ -66,11 +66,17 @@ def configuration() -> Iterator[str]:
     keys = [*members("struct ConfigFile"), *members("struct ExtraConfig")]
     yield "## Top-level keys"
     yield table(["Key", "Description"], ([f"`{name}`", doc] for name, kind, doc in keys if "Settings" not in kind))
+    yield from sections("", keys)
+
+
+def sections(parent: str, keys: list[tuple[str, str, str]]) -> Iterator[str]:
     for name, kind, doc in keys:
         if section := re.search(r"\w+Settings", kind):
-            yield f"## `[[{name}]]`" if "Vec<" in kind else f"## `[{name}]`"
+            own = [*members(f"struct {section[0]}")]
+            yield f"## `[[{parent}{name}]]`" if "Vec<" in kind else f"## `[{parent}{name}]`"
             yield doc
-            yield table(["Key", "Description"], ([f"`{key}`", text] for key, _, text in members(f"struct {section[0]}")))
+            yield table(["Key", "Description"], ([f"`{key}`", text] for key, _, text in own))
+            yield from sections(f"{parent}{name}.", own)
 
 
 def events() -> Iterator[str]:

@@ -97,6 +97,8 @@ pub enum Condition {
     WeightGain,
     /// A measurement in the patient's plan is overdue.
     MeasurementOverdue,
+    /// A device has sent a possible vital sign that the gateway cannot read, and which may be dangerous.
+    UnreadableValue,
 }
 
 /// The time windows that merge recurrences of a condition into one alarm.
@@ -248,6 +250,7 @@ impl Condition {
             Self::IdentityUnconfirmed => "identity unconfirmed: the monitor names another patient".into(),
             Self::WeightGain => "weight gain".into(),
             Self::MeasurementOverdue => "planned measurement overdue".into(),
+            Self::UnreadableValue => "unreadable vital sign: check the monitor".into(),
         }
     }
 
@@ -338,6 +341,7 @@ impl fmt::Display for Condition {
             Self::IdentityUnconfirmed => "identity_unconfirmed",
             Self::WeightGain => "weight_gain",
             Self::MeasurementOverdue => "measurement_overdue",
+            Self::UnreadableValue => "unreadable_value",
         })
     }
 }

@@ -2,14 +2,14 @@
 
 use std::{collections::BTreeSet, path::Path};
 
-use alarms::Priority;
+use alarms::{Condition, Priority};
 use gateway_console::{observed::ObservationArgs, table::table};
 use gateway_model::{
     exit,
     news2::{Part, Risk},
     request::{Request, operations as op},
     time,
-    view::{News2View, PartView},
+    view::{AlarmView, News2View, PartView},
 };
 use host::exit::ExitError;
 
@@ -87,12 +87,27 @@ pub(super) async fn news2(
 
 async fn print_urgent_patients(common: &CommonArgs) -> Result<(), ExitError> {
     let alarms = common.call(op::Alarms { past: None, patient: None }).await.unwrap_or_default();
-    let urgent = alarms.into_iter().filter(|alarm| alarm.priority == Priority::High);
-    let patients = Vec::from_iter(urgent.filter_map(|alarm| alarm.patient).collect::<BTreeSet<_>>());
-    if patients.is_empty() {
-        return Ok(());
-    }
-    line(&format!("RESPOND NOW, whatever the score: high-priority alarms for {}", patients.join(", ")))
+    let list = |heading: &str, applies: fn(&AlarmView) -> bool| {
+        let patients: BTreeSet<_> = alarms
+            .iter()
+            .filter(|alarm| applies(alarm))
+            .filter_map(|alarm| alarm.patient.as_deref())
+            .collect();
+        if patients.is_empty() {
+            Ok(())
+        } else {
+            line(&format!("{heading} {}", Vec::from_iter(patients).join(", ")))
+        }
+    };
+    list("IDENTITY UNCONFIRMED: another patient's values may be in the score of", |alarm| {
+        alarm.condition == Condition::IdentityUnconfirmed
+    })?;
+    list("UNREADABLE VITAL SIGN: the score may be too low for", |alarm| {
+        alarm.condition == Condition::UnreadableValue
+    })?;
+    list("RESPOND NOW, whatever the score: high-priority alarms for", |alarm| {
+        alarm.priority == Priority::High
+    })
 }
 
 /// Whether the argument names a file or standard input, rather than a patient.

@@ -43,6 +43,7 @@ test("a monitor is added in the browser, and a contradicting id needs a decision
   await page.getByText("Monitor ICU-3 has sent the patient id 77").waitFor();
   assert.deepEqual((await new AxeBuilder({ page }).analyze()).violations.map(({ id }) => id), []);
   await page.screenshot({ path: join(pictures, "hl7-identity.png") });
+  assert.match(ward.ask("news2"), /IDENTITY UNCONFIRMED: .* P001/);
   await press("It is this patient");
   await press("Add the values", page.getByRole("dialog"));
   await page.getByText("Monitor ICU-3 has sent").waitFor({ state: "hidden" });
@@ -58,5 +59,13 @@ test("a monitor is added in the browser, and a contradicting id needs a decision
   assert.equal(await page.getByText("120/70", { exact: true }).getAttribute("data-alarm"), "", "only the cuff is in alarm");
   await page.screenshot({ path: join(pictures, "hl7-cuff-and-line.png") });
   assert.match(ward.ask("vitals", "P001"), /arterial line/);
+  await send("42", `${rate}\rOBX||NM|170^NIBP S||60`);
+  await page.goto("/bed/P001");
+  await page.locator(".needs").getByText("unreadable vital sign: check the monitor").waitFor();
+  assert.match(ward.ask("news2"), /UNREADABLE VITAL SIGN: .* P001/);
+  await page.screenshot({ path: join(pictures, "hl7-unreadable.png") });
+  await page.goto("/handover?hours=8");
+  assert.match(await page.locator("body").innerText(), /\(ART\) 120\/70[^]*\(NIBP\) 60\/30/);
+  await page.screenshot({ path: join(pictures, "hl7-handover.png"), fullPage: true });
   assert.deepEqual(pageErrors, []);
 });

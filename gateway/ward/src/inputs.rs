@@ -146,6 +146,20 @@ impl Feed {
         }
     }
 
+    /// Reports the labels of a message's possible vital signs that cannot be read. They raise an alarm until a later
+    /// message's value of the same label `is_readable`.
+    pub fn report_unreadable(&self, labels: &[&str], is_readable: impl Fn(&str) -> bool) {
+        if !self.is_revoked() {
+            let now = self.seat.ward.now().wall;
+            self.seat.ward.state().monitor.report_unreadable(
+                (self.patient(), self.device),
+                labels,
+                is_readable,
+                now,
+            );
+        }
+    }
+
     /// Reports that one of the source's own high-priority alarms is active or has ended.
     pub fn relay_alarm(&self, name: &str, is_active: bool) {
         if !self.is_revoked() {

@@ -1,4 +1,4 @@
-//! Detects vital signs that a monitor sends under its vendor's own codes. They raise no alarms until they are mapped.
+//! Detects vital signs that a monitor sends under its vendor's own codes. They are not evaluated until they are mapped.
 
 use std::ops::RangeInclusive;
 
@@ -34,6 +34,21 @@ pub(crate) fn may_be_pressure(text: &str) -> bool {
 }
 
 impl Bed {
+    /// The labels of the possible vital signs that are unmapped or refused.
+    #[must_use]
+    pub fn unreadable_labels(&self) -> Vec<&str> {
+        let refused = self.refused.iter().filter(|one| one.is_vital_sign).map(|one| one.label.as_str());
+        refused.chain(self.possible_vital_signs().map(|one| one.label.as_str())).collect()
+    }
+
+    /// Whether an observation with this label has a value under a known or declared code.
+    #[must_use]
+    pub fn is_readable(&self, label: &str) -> bool {
+        self.observations
+            .iter()
+            .any(|one| one.label == label && one.value.is_some() && (one.known.is_some() || one.is_declared))
+    }
+
     /// The values under a vendor's code that could be a vital sign which this message does not provide otherwise.
     pub fn possible_vital_signs(&self) -> impl Iterator<Item = &Observation> {
         let is_provided = |quantities: &[Known]| {

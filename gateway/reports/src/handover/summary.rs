@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use alarms::Condition;
+use alarms::{Condition, Latch};
 use gateway_model::view::{AlarmView, PatientView};
 use host::text::truncate_to_width;
 use maud::{Markup, html};
@@ -23,7 +23,13 @@ fn acuity(patient: &PatientView) -> impl Ord + use<> {
 fn urgency(alarm: &AlarmView) -> impl Ord + use<> {
     // A monitor's own alarm may be a cardiac arrest.
     let is_diagnosis = matches!(alarm.condition, Condition::Rhythm(_) | Condition::DeviceAlarm);
-    (alarm.priority, alarm.condition.is_arrest(), is_diagnosis, alarm.condition.is_physiological())
+    (
+        alarm.priority,
+        alarm.condition.is_arrest(),
+        is_diagnosis,
+        alarm.condition.is_physiological(),
+        alarm.is_ongoing(),
+    )
 }
 
 /// Renders the summary. `hidden` is the number of admitted patients whom the reader may not see.
@@ -53,9 +59,17 @@ pub(super) fn summary(beds: &[Bed], hidden: usize, translator: Translator, until
     }
 }
 
+/// An ended alarm says so first, because the cell may cut off the text's end.
+fn describe(alarm: &AlarmView, translator: Translator) -> String {
+    let text = translator.alarm(alarm);
+    // After a single reading or an administrative change, the condition may persist.
+    let has_ended = !alarm.is_ongoing() && alarm.course.latch.is_none_or(|latch| latch == Latch::Late);
+    if has_ended { format!("{}: {text}", translator.t("handover.ended")) } else { text }
+}
+
 fn row(Bed { patient, person, has_scale_2, .. }: &Bed, translator: Translator, until: UnixMillis) -> Markup {
     let alarm = patient.needs.iter().rev().max_by_key(|alarm| urgency(alarm));
-    let alarm = alarm.map(|alarm| translator.alarm(alarm)).or_else(|| {
+    let alarm = alarm.map(|alarm| describe(alarm, translator)).or_else(|| {
         let standby = patient.standby_until.as_ref()?;
         Some(translator.with_time("away_until", standby, until))
     });
@@ -84,6 +98,20 @@ mod tests {
     use gateway_model::fixtures::alarm_fixture;
 
     use super::*;
+
+    #[test]
+    fn ended_alarm_is_marked() {
+        let translator = Translator { language: gateway_model::messages::Language::English };
+        for (state, latch, is_marked) in [
+            (alarms::State::On, None, false),
+            (alarms::State::Latched, None, true),
+            (alarms::State::Latched, Some(Latch::DeviceRemoved), false),
+        ] {
+            let mut alarm = AlarmView { state, ..alarm_fixture(Condition::NoHeartbeat, "") };
+            alarm.course.latch = latch;
+            assert_eq!(describe(&alarm, translator).starts_with("ended: "), is_marked, "{state:?} {latch:?}");
+        }
+    }
 
     #[test]
     fn monitors_own_alarm_precedes_a_limit_alarm() {

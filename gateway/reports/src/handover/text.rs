@@ -96,7 +96,12 @@ impl Translator {
             .filter(|_| bed.pressure().value.is_none() || bed.has_line())
             .zip(bed.spot_pressure())
             .map(|(spot, (value, _))| {
-                format!("{} {value} mmHg ({})", self.t("observe.pressure"), self.moment(&spot.time, now))
+                let site = if bed.has_line() { " (NIBP)" } else { "" };
+                format!(
+                    "{}{site} {value} mmHg ({})",
+                    self.t("observe.pressure"),
+                    self.moment(&spot.time, now)
+                )
             });
         let reported =
             monitoring.spot.iter().filter(|spot| spot.origin.is_some() && !spot.sign.is_pressure());

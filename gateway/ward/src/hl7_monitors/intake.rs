@@ -163,6 +163,7 @@ impl Hl7Service<'_> {
         if !peer.takes_spot_checks && bed.is_monitored() {
             write.feed.expect_continuous();
         }
+        write.feed.report_unreadable(&bed.unreadable_labels(), |label| bed.is_readable(label));
         let Some(correction) = correction else {
             // The monitor's clock may have been set back, so the values still raise alarms.
             for Group { quantities, .. } in groups

@@ -21,14 +21,12 @@ use protocol::{
 };
 
 use super::{Peer, REMEMBERED, identity::Identity, writer::Writer};
-use crate::{elapsed_ms, inputs::Feed};
+use crate::{elapsed_ms, inputs::Feed, state::monitor::unreadable::UNREADABLE_FOR};
 
 /// The most monitors that may be known at once.
 const MAX_MONITORS: usize = 5_000;
 /// The most unknown codes, and refused observations, that are listed for one monitor.
 const MAX_LISTED: usize = 200;
-/// How long an unreadable value is reported. It spans the usual time between two cuff measurements.
-const UNREADABLE_FOR: Duration = Duration::from_mins(65);
 /// A longer lag is a wrong clock, not a delay in delivery.
 pub(super) const LONGEST_DELAY: Duration = Duration::from_hours(24);
 /// A time without seconds may lag by this much although nothing is wrong.

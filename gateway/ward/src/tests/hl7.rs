@@ -110,6 +110,20 @@ impl Scene {
         self.0.ward.with_alarms(|state, now| state.monitor.alarms_mut().take(number, "A", now)).unwrap();
     }
 
+    async fn observe(&self, observation: serde_json::Value) {
+        let observation = serde_json::from_value(observation).unwrap();
+        self.0.ward.observations().observe(&id("P001"), observation, &by()).await.unwrap();
+    }
+
+    fn score(&self) -> u8 {
+        self.0.ward.observations().news2(Some(&id("P001"))).unwrap()[0].shown
+    }
+
+    async fn restart(&mut self) {
+        self.0.ward.monitoring().save_monitoring().await.unwrap();
+        self.crash().await;
+    }
+
     async fn decide(&self, other: &str, is_same: bool) {
         self.0.ward.hl7().decide("A-1", &id("P001"), other, is_same, &by()).await.unwrap();
     }
@@ -238,6 +252,8 @@ async fn screens_and_news2_use_the_worse_of_cuff_and_line() {
         (60, 210, 20, "60!", 60),
         (210, 60, 20, "60/--!", 60),
         (120, 115, 20, "115/--", 115),
+        (95, 120, 20, "120/--", 95),
+        (95, 120, 700, "120/--", 120),
     ] {
         let (scene, line) = (Scene::new().await, pressure(150_037, line, "") + WELL);
         scene.stream(1, "42", &(pressure(150_021, cuff, "") + &line)).await;
@@ -247,6 +263,64 @@ async fn screens_and_news2_use_the_worse_of_cuff_and_line() {
         let signs = scene.0.ward.with_monitor(|monitor, cx, now| monitor.measured(cx, &id("P001"), now));
         let shown = gateway_model::bed::Bed { patient: &bed, later: Duration::ZERO }.pressure_cell();
         assert_eq!((shown.trim(), signs.get(gateway_model::news2::Part::Systolic)), (cell, Some(scored)));
+    }
+}
+
+#[tokio::test]
+async fn older_cuff_does_not_lower_news2_when_a_low_line_is_lost() {
+    for cuff in [105, 120, 210] {
+        let scene = Scene::new().await;
+        scene.observe(serde_json::json!({"oxygen": false})).await;
+        scene.stream(1, "42", &pressure(150_021, cuff, "")).await;
+        scene.stream(3, "42", &pressure(150_037, 60, "")).await;
+        scene.wait(300);
+        assert_eq!(scene.score(), 3, "{cuff}");
+    }
+}
+
+#[tokio::test]
+async fn restart_keeps_a_silent_monitors_last_values_in_news2_until_they_are_replaced() {
+    let mut scene = Scene::new().await;
+    scene.observe(serde_json::json!({"spo2": 95})).await;
+    scene.stream(5, "42", "OBX||NM|150456^^MDC||80\rOBX||NM|151562^^MDC||22").await;
+    for _ in 0..2 {
+        scene.restart().await;
+        scene.wait(1);
+        assert_eq!(scene.score(), 5);
+    }
+    scene.observe(serde_json::json!({"spo2": 98})).await;
+    scene.stream(1, "42", "OBX||NM|151562^^MDC||15").await;
+    scene.restart().await;
+    assert_eq!(scene.score(), 0);
+}
+
+#[tokio::test]
+async fn unreadable_pressure_calls_staff_across_a_crash_until_it_is_readable() {
+    for row in ["NM|170^SYS||60", "NM|150021^SYS^MDC||60|psi", "ST|170^SYS||60/30"] {
+        let mut scene = Scene::new().await;
+        scene.stream(1, "42", &format!("{WELL}OBX||{row}")).await;
+        scene.crash().await;
+        scene.stream(2, "42", &format!("{WELL}OBX||NM|150021^SYS^MDC|||mmHg")).await;
+        assert!(scene.alarm(Condition::UnreadableValue).unwrap().call.is_some(), "{row}");
+        scene.stream(1, "42", "OBX||NM|150021^SYS^MDC||120|mmHg").await;
+        assert_eq!(scene.alarm(Condition::UnreadableValue), None, "{row}");
+    }
+}
+
+#[tokio::test]
+async fn unreadable_value_expires_after_65_minutes_but_only_if_accepted() {
+    for (is_accepted, minutes, is_open) in [(true, 64, true), (true, 66, false), (false, 66, true)] {
+        let scene = Scene::new().await;
+        scene.stream(1, "42", "OBX||NM|170^SYS||60").await;
+        if is_accepted {
+            scene.accept(Condition::UnreadableValue);
+        }
+        scene.wait(minutes * 60);
+        let warnings = scene.0.ward.hl7().status(scene.0.ward.now().mono).unwrap().unreadable;
+        assert_eq!(
+            (scene.alarm(Condition::UnreadableValue).is_some(), warnings.is_empty()),
+            (is_open, minutes > 65)
+        );
     }
 }
 

@@ -124,6 +124,7 @@ impl Monitor {
             if let Some(monitoring) = monitoring.get_mut(patient) {
                 unsaved.insert(patient.clone());
                 monitoring.spots.remove(device);
+                monitoring.unreadable.retain(|one| one.device != device);
                 monitoring.coverage.reset_expected_analysis();
                 if is_last {
                     monitoring.coverage = Coverage::default();

@@ -14,6 +14,7 @@ pub(crate) mod score;
 mod single;
 mod spot;
 mod technical;
+pub(crate) mod unreadable;
 mod views;
 mod weight;
 

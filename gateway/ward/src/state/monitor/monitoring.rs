@@ -18,7 +18,10 @@ use protocol::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{Monitor, help::Answered, plan::Progress, spot::Spots, weight::Weights};
+use super::{
+    Monitor, chart::LastReadings, help::Answered, plan::Progress, spot::Spots, unreadable::Unreadable,
+    weight::Weights,
+};
 use crate::state::context::Context;
 
 /// The alarm conditions which mean that the ECG cannot be analysed.
@@ -36,6 +39,10 @@ pub(crate) struct Monitoring {
     pub(crate) spots: Spots,
     pub(crate) progress: Progress,
     pub(super) weights: Weights,
+    /// The newest first.
+    pub(super) unreadable: Vec<Unreadable>,
+    /// The device readings in NEWS2, as of the last change in their points.
+    pub(super) scored: LastReadings,
     /// The end of each standby, by its start.
     standbys: BTreeMap<u64, UnixMillis>,
     /// The previous alarm limits, if they changed during a standby. Spot readings are re-evaluated when the standby
@@ -128,6 +135,11 @@ impl Monitor {
                     }
                 }
                 _ => {}
+            }
+        }
+        for (patient, chart) in &mut self.charts {
+            if let Some(known) = self.monitoring.get(patient) {
+                chart.resume_readings(&known.scored, cx.directory.scale(patient), now);
             }
         }
         self.alarms = resumed;

@@ -86,7 +86,8 @@ impl Monitor {
         // A legacy device cannot detect body contact. If the patient wears nothing else, receiving its data counts as
         // contact.
         let cannot_feel = !cx.devices.wears_any(patient, |device| device.detects_contact);
-        let may_send_spots = cx.devices.capabilities(device).may_send_spots;
+        let capabilities = cx.devices.capabilities(device);
+        let may_send_spots = capabilities.may_send_spots;
         // If the patient also has a contact-detecting device, a legacy sample only starts the timeout, so that it
         // cannot mask that device's absence.
         let is_first = || !self.last.felt.contains_key(patient);
@@ -100,7 +101,7 @@ impl Monitor {
         let heard = ReceivedSample { patient, device, sample, taken, limit };
         let at = alarms.hear(watch, &heard, now);
         let Some(taken) = taken else { return };
-        if monitoring.spots.add(device, may_send_spots, sample, taken, watch, now.wall) {
+        if monitoring.spots.add(device, capabilities, sample, taken, watch, now.wall) {
             unsaved.insert(patient.clone());
             if monitoring.spots.has_abnormal(watch.limits()) {
                 self.unsaved_spots.insert(device);

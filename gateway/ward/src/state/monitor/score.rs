@@ -46,6 +46,10 @@ impl Monitor {
             let (measured, scale) = (self.measured(cx, patient, now), cx.directory.scale(patient));
             if let Some(chart) = self.charts.get_mut(patient) {
                 chart.apply_readings(&measured, scale, now);
+                let saved = self.monitoring.get(patient);
+                if let Some(readings) = saved.and_then(|saved| chart.changed_readings(&saved.scored, scale)) {
+                    self.change_monitoring(patient).scored = readings;
+                }
             }
             let assessed = self.assess(cx, patient, now);
             let value = Level::of(assessed.shown.points.into());
@@ -141,7 +145,7 @@ impl Monitor {
             |known| !SOURCES.iter().any(|(part, source)| *source == known && observed.get(*part).is_some());
         let current = |known| {
             let live = self.beds.current(patient, known, now.mono).filter(|_| is_monitored);
-            let single = || self.recent_single(patient, known, now.wall).filter(|_| is_unobserved(known));
+            let single = || self.scored_spot(patient, known, now.wall).filter(|_| is_unobserved(known));
             live.map(|live| live.quantity).or_else(|| Some(&single()?.quantity))
         };
         let cuff = self.cuff_pressure(patient, now.wall).filter(|_| is_unobserved(KnownQuantity::SYSTOLIC));
@@ -191,7 +195,7 @@ impl Monitor {
             let single = SOURCES
                 .iter()
                 .filter(|(fed, _)| *fed == part && observed.is_none())
-                .find_map(|(_, known)| self.recent_single(patient, *known, now.wall));
+                .find_map(|(_, known)| self.scored_spot(patient, *known, now.wall));
             PartView {
                 part,
                 value: value.map(|value| format_value(part, value)),

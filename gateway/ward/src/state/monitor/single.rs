@@ -79,7 +79,7 @@ impl Monitor {
     }
 
     /// A quantity's recent single reading, or else that of a device which takes only spot checks.
-    pub(super) fn recent_single<'a>(
+    pub(super) fn scored_spot<'a>(
         &'a self,
         patient: &'a PatientId,
         known: KnownQuantity,
@@ -88,7 +88,9 @@ impl Monitor {
         let checks =
             self.spots(patient).filter_map(|(sign, _)| Some(self.recent_spot(patient, *sign, now)?.0));
         let checks = checks.filter(|spot| self.is_spot_device(patient, spot.device));
-        self.recent_singles(patient, now).chain(checks).find(|spot| spot.quantity.code == known.code)
+        self.recent_singles(patient, now)
+            .chain(checks)
+            .find(|spot| !spot.is_outscored && spot.quantity.code == known.code)
     }
 
     /// Ends the alarms of readings that are old, superseded or within new limits.

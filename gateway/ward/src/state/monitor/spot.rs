@@ -8,6 +8,7 @@ use alarms::{
 };
 use gateway_model::{
     event::{QuantityView, rfc3339},
+    news2::{Part, Scale},
     view::{Reading, SpotView},
 };
 use gateway_store::alarms::Episode;
@@ -19,12 +20,14 @@ use protocol::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::Monitor;
-use crate::state::context::Context;
+use super::{Monitor, score::scored_signs};
+use crate::state::{context::Context, devices::capabilities::Capabilities};
 
 /// How long a spot reading counts towards NEWS2 and is checked against changed limits. After that it is only the last
 /// known value.
 pub(super) const SCORED_FOR: Duration = Duration::from_secs(4 * 3_600);
+/// Staff cannot repeat a spot check faster than this.
+const SHORTEST_RECHECK: Duration = Duration::from_secs(30);
 /// How far a device's clock may be ahead of the gateway's.
 const CLOCK_TOLERANCE: Duration = Duration::from_mins(5);
 
@@ -38,6 +41,9 @@ pub(super) struct Spot {
     /// Whether its source sends only [single readings](super::single).
     #[serde(default)]
     pub(super) is_single: bool,
+    /// Whether a newer arterial pressure scores more, so that losing the line must not bring this one back into NEWS2.
+    #[serde(default)]
+    pub(super) is_outscored: bool,
 }
 
 /// The limit that a reading is beyond, and the priority of its alarm.
@@ -57,6 +63,13 @@ pub(super) fn patient_origin(quantity: &Quantity) -> Option<String> {
         .map(|method| method.to_string())
 }
 
+/// A quantity's NEWS2 points, if it is a systolic pressure.
+fn systolic_points(quantity: &Quantity) -> Option<u8> {
+    scored_signs(|known| (quantity.code == known.code).then_some(quantity), None)
+        .score(Scale::One)
+        .points(Part::Systolic)
+}
+
 impl Spot {
     pub(super) fn new(device: DeviceId, sample: &Sample, taken: UnixMillis, quantity: &Quantity) -> Self {
         Self {
@@ -66,6 +79,7 @@ impl Spot {
             simulated: sample.simulated,
             quantity: quantity.clone(),
             is_single: false,
+            is_outscored: false,
         }
     }
 
@@ -96,7 +110,7 @@ impl Spots {
     pub(super) fn add(
         &mut self,
         device: DeviceId,
-        may_send_spots: bool,
+        Capabilities { may_send_spots, marks_spots, .. }: Capabilities,
         sample: &Sample,
         taken: UnixMillis,
         watch: &SignEvaluator,
@@ -114,7 +128,11 @@ impl Spots {
         }
         // A device for spot checks has no ECG beside its oximeter.
         let has = |known: KnownQuantity| sample.quantities.iter().any(|one| one.code == known.code);
-        let is_monitor = has(KnownQuantity::HEART_RATE) && has(KnownQuantity::PULSE_RATE);
+        let is_monitor = has(KnownQuantity::HEART_RATE) && has(KnownQuantity::PULSE_RATE)
+            || !marks_spots
+                && has(KnownQuantity::HEART_RATE)
+                && has(KnownQuantity::SPO2)
+                && !self.may_be_spot_check(device, has_pressure(), taken);
         let (mut has_changed, mut only_spots) = (false, is_monitor.then_some(false));
         for quantity in &sample.quantities {
             let Some((sign, _)) = Sign::measured(quantity) else {
@@ -140,9 +158,13 @@ impl Spots {
             let stays = |known: &Spot| {
                 (known.taken, known.seq) >= (taken, sample.seq.0) && !known.is_misdated(now)
                     || is_skin && known.is_single
-                    || is_line && self.has_cuff_in_alarm(watch.limits(), taken)
+                    || is_line && self.has_abnormal_cuff(watch.limits(), taken)
             };
             if self.newest.get(&sign).is_some_and(stays) {
+                if let Some(cuff) = self.newest.get_mut(&sign).filter(|cuff| is_line && cuff.taken <= taken) {
+                    let is_outscored = systolic_points(quantity) > systolic_points(&cuff.quantity);
+                    has_changed |= std::mem::replace(&mut cuff.is_outscored, is_outscored) != is_outscored;
+                }
                 continue;
             }
             has_changed |= self.newest.remove(&sign).is_some() || is_spot;
@@ -158,12 +180,21 @@ impl Spots {
         true
     }
 
-    /// Whether an abnormal cuff pressure is so recent that an arterial line does not end its alarm.
-    fn has_cuff_in_alarm(&self, limits: &Limits, now: UnixMillis) -> bool {
+    /// Whether an unmarked heart rate and SpO2 may be a spot check. In doubt they are a monitor's, whose failure must raise
+    /// an alarm.
+    fn may_be_spot_check(&self, device: DeviceId, has_cuff: bool, taken: UnixMillis) -> bool {
+        let is_repeated = self.newest.get(&Sign::SpO2).is_some_and(|last| {
+            last.device == device && last.taken < taken && taken.since(last.taken) < SHORTEST_RECHECK
+        });
+        (has_cuff || self.is_spot_device(device)) && !is_repeated
+    }
+
+    /// Whether a cuff pressure that alarms or scores is so recent that an arterial line does not replace it.
+    fn has_abnormal_cuff(&self, limits: &Limits, now: UnixMillis) -> bool {
         self.newest.iter().any(|(sign, spot)| {
             sign.is_pressure()
                 && now.abs_diff(spot.taken) <= UNMEASURED_AFTER
-                && spot.breach(limits).is_some()
+                && (spot.breach(limits).is_some() || systolic_points(&spot.quantity) > Some(0))
         })
     }
 
@@ -230,7 +261,9 @@ impl Monitor {
     }
 
     pub(crate) fn cuff_pressure(&self, patient: &PatientId, now: UnixMillis) -> Option<Level> {
-        self.recent_spot(patient, Sign::Systolic, now).map(|(_, value)| value)
+        self.recent_spot(patient, Sign::Systolic, now)
+            .filter(|(spot, _)| !spot.is_outscored)
+            .map(|(_, value)| value)
     }
 
     /// Raises an alarm for each recent, abnormal spot reading that `is_new`. The next reading may be hours away.

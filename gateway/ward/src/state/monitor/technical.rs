@@ -310,6 +310,7 @@ impl Monitor {
             (Condition::DeviceOff, off.filter(|_| worn.len() > 1 && without.is_none())),
             (Condition::DeviceCopied, first_known(&|device| device.copies.has_recent_clone(now))),
             (Condition::Replayed, replayed),
+            (Condition::UnreadableValue, self.unreadable_finding(patient, time.wall)),
             (
                 Condition::IdentityUnconfirmed,
                 first(&|worn| cx.devices.doubted.contains_key(&worn.device)).map(medium),
