@@ -51,6 +51,12 @@ pub fn is_arterial(quantity: &Quantity) -> bool {
 }
 
 impl Alarm {
+    /// Whether the alarm's value comes from an arterial line.
+    #[must_use]
+    pub fn is_arterial(&self) -> bool {
+        self.sensor == Some(Sensor::ArterialLine)
+    }
+
     /// Keeps the worse of a value and the worst so far, with its sensor.
     pub(crate) fn note_worst(&mut self, value: Option<Level>, sensor: Option<Sensor>) {
         let worst = self.condition.worse(self.worst, value);

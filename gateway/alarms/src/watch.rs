@@ -347,8 +347,9 @@ impl SignEvaluator {
     /// Whether the sensor behind a limit alarm has a current, usable value of its sign.
     #[must_use]
     pub fn measures(&self, alarm: &Alarm, sign: Sign, now: Monotonic) -> bool {
-        let is_source =
-            |channel: &Channel| alarm.sensor != Some(Sensor::Pulse) || channel.sensor == alarm.sensor;
+        let is_source = |channel: &Channel| {
+            matches!(alarm.sensor, None | Some(Sensor::Cuff)) || channel.sensor == alarm.sensor
+        };
         self.channels(sign)
             .any(|(_, limit, channel)| is_source(channel) && channel.course.is_measured(now.into(), limit))
     }

@@ -146,14 +146,14 @@ impl Feed {
         }
     }
 
-    /// Reports the labels of a message's possible vital signs that cannot be read. They raise an alarm until a later
-    /// message's value of the same label `is_readable`.
-    pub fn report_unreadable(&self, labels: &[&str], is_readable: impl Fn(&str) -> bool) {
+    /// Reports a stable key for each of a message's possible vital signs that cannot be read. They raise an alarm until a later
+    /// message's value of the same key `is_readable`.
+    pub fn report_unreadable(&self, keys: &[u64], is_readable: impl Fn(u64) -> bool) {
         if !self.is_revoked() {
-            let now = self.seat.ward.now().wall;
+            let now = self.seat.ward.now();
             self.seat.ward.state().monitor.report_unreadable(
                 (self.patient(), self.device),
-                labels,
+                keys,
                 is_readable,
                 now,
             );

@@ -43,6 +43,10 @@ pub struct PairedClients {
 }
 
 impl PairedClients {
+    pub const fn count(&self) -> usize {
+        self.clients.len()
+    }
+
     /// The patient of each client that is not revoked.
     pub(crate) fn owners(&self, sessions: &Sessions) -> BTreeMap<&ClientId, &PatientId> {
         sessions.valid(&self.clients).map(|client| (&client.id, &client.patient)).collect()
@@ -55,6 +59,7 @@ impl OverviewService<'_> {
     /// # Errors
     /// Fails if the store returns an error.
     pub async fn paired(self) -> Result<PairedClients, StoreError> {
+        let version = self.ward.state().devices.version();
         let read = self.ward.store.list(|view| {
             let clients: Vec<_> = view.clients()?.into_iter().filter(EnrolledClient::is_paired).collect();
             let (mut settings, mut by_patient) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
@@ -69,7 +74,7 @@ impl OverviewService<'_> {
             Ok(PairedClients { clients, by_patient, settings, last_drill: view.last_drill()?, images })
         });
         let paired = read.await?;
-        self.ward.with_alarms(|state, now| state.load_assignments(&paired.clients, now));
+        self.ward.with_alarms(|state, now| state.load_assignments(&paired.clients, version, now));
         Ok(paired)
     }
 

@@ -25,6 +25,8 @@ pub struct Observation {
     /// The sender's code, and its name for it.
     pub code: Code,
     pub label: String,
+    /// A hash of the sender's identifier, which mapping does not change.
+    pub(crate) key: u64,
     /// The gateway's quantity; `None` for a code that is kept but not evaluated.
     pub known: Option<&'static KnownQuantity>,
     pub(crate) rank: usize,
@@ -44,6 +46,7 @@ pub struct Observation {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refused {
     pub label: String,
+    pub(crate) key: u64,
     pub reason: String,
     /// Whether it is a vital sign, which then raises no alarm.
     pub is_vital_sign: bool,
@@ -108,6 +111,7 @@ impl Observation {
     ) -> Vec<Result<Self, Refused>> {
         let identifier @ [id, name, ..] = obx.parts::<6>(3);
         let (code, label) = (code(identifier, map), if name.is_empty() { id } else { name });
+        let key = id.bytes().fold(0_u64, |hash, byte| hash.wrapping_mul(257).wrapping_add(byte.into()));
         let is_spot = obx.repeats(17, 1).chain(obx.repeats(17, 2)).any(|method| {
             ["APERIODIC", "Manual", "MMEAS"].iter().any(|spot| spot.eq_ignore_ascii_case(method))
         });
@@ -116,7 +120,7 @@ impl Observation {
             let is_declared = map.contains_key(id);
             let refuse = |reason| {
                 let is_vital_sign = meaning.is_some() || !is_declared && may_be_pressure(text);
-                Refused { label: printable(label), reason, is_vital_sign }
+                Refused { label: printable(label), key, reason, is_vital_sign }
             };
             let has_digits = text.bytes().any(|byte| byte.is_ascii_digit());
             let found = if is_invalid(obx) || !has_digits {
@@ -135,6 +139,7 @@ impl Observation {
             Ok(Self {
                 code,
                 label: printable(label),
+                key,
                 known: meaning.map(|meaning| meaning.known),
                 rank: meaning.map_or(usize::MAX, |meaning| meaning.rank),
                 value: value.and_then(decimal),

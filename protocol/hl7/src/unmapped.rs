@@ -34,19 +34,19 @@ pub(crate) fn may_be_pressure(text: &str) -> bool {
 }
 
 impl Bed {
-    /// The labels of the possible vital signs that are unmapped or refused.
+    /// The keys of the possible vital signs that are unmapped or refused.
     #[must_use]
-    pub fn unreadable_labels(&self) -> Vec<&str> {
-        let refused = self.refused.iter().filter(|one| one.is_vital_sign).map(|one| one.label.as_str());
-        refused.chain(self.possible_vital_signs().map(|one| one.label.as_str())).collect()
+    pub fn unreadable_keys(&self) -> Vec<u64> {
+        let refused = self.refused.iter().filter(|one| one.is_vital_sign).map(|one| one.key);
+        refused.chain(self.possible_vital_signs().map(|one| one.key)).collect()
     }
 
-    /// Whether an observation with this label has a value under a known or declared code.
+    /// Whether an observation with this key has a value under a known or declared code.
     #[must_use]
-    pub fn is_readable(&self, label: &str) -> bool {
+    pub fn is_readable(&self, key: u64) -> bool {
         self.observations
             .iter()
-            .any(|one| one.label == label && one.value.is_some() && (one.known.is_some() || one.is_declared))
+            .any(|one| one.key == key && one.value.is_some() && (one.known.is_some() || one.is_declared))
     }
 
     /// The values under a vendor's code that could be a vital sign which this message does not provide otherwise.

@@ -63,7 +63,8 @@ pub(super) fn summary(beds: &[Bed], hidden: usize, translator: Translator, until
 fn describe(alarm: &AlarmView, translator: Translator) -> String {
     let text = translator.alarm(alarm);
     // After a single reading or an administrative change, the condition may persist.
-    let has_ended = !alarm.is_ongoing() && alarm.course.latch.is_none_or(|latch| latch == Latch::Late);
+    let has_ended =
+        alarm.state == alarms::State::Latched && alarm.course.latch.is_none_or(|latch| latch == Latch::Late);
     if has_ended { format!("{}: {text}", translator.t("handover.ended")) } else { text }
 }
 

@@ -163,8 +163,8 @@ impl Hl7Service<'_> {
         if !peer.takes_spot_checks && bed.is_monitored() {
             write.feed.expect_continuous();
         }
-        write.feed.report_unreadable(&bed.unreadable_labels(), |label| bed.is_readable(label));
         let Some(correction) = correction else {
+            write.feed.report_unreadable(&bed.unreadable_keys(), |_| false);
             // The monitor's clock may have been set back, so the values still raise alarms.
             for Group { quantities, .. } in groups
                 .into_iter()
@@ -214,6 +214,10 @@ impl Hl7Service<'_> {
                 }
             }
         }
+        // A resent message, or one with another patient's id, has no samples and resolves nothing.
+        write.feed.report_unreadable(&bed.unreadable_keys(), |key| {
+            !write.samples.is_empty() && bed.is_readable(key)
+        });
         write.rows.extend(monitor.changed_row());
         let is_unusable = bed.observations.is_empty() && bed.alarms.is_empty();
         let committed = self.enqueue(id, monitor, write);

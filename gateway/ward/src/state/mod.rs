@@ -254,8 +254,8 @@ impl State {
     }
 
     /// Reloads the device assignments. A patient left without a device is treated as unmonitored, not as recovered.
-    pub(crate) fn load_assignments(&mut self, clients: &[EnrolledClient], now: Now) {
-        let [added, removed] = self.devices.load(self.sessions.valid(clients), now.wall);
+    pub(crate) fn load_assignments(&mut self, clients: &[EnrolledClient], version: u64, now: Now) {
+        let [added, removed] = self.devices.load(self.sessions.valid(clients), version, now.wall);
         // The store may list a new device before its first login is complete.
         added.iter().for_each(|(patient, _)| self.monitor.record_new_device(patient, now.mono));
         removed.iter().for_each(|(patient, device)| self.unassign_source(patient, *device, None, now));

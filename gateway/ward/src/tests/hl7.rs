@@ -288,7 +288,10 @@ async fn restart_keeps_a_silent_monitors_last_values_in_news2_until_they_are_rep
         scene.wait(1);
         assert_eq!(scene.score(), 5);
     }
+    scene.wait(90);
     scene.observe(serde_json::json!({"spo2": 98})).await;
+    scene.crash().await;
+    assert_eq!(scene.score(), 2);
     scene.stream(1, "42", "OBX||NM|151562^^MDC||15").await;
     scene.restart().await;
     assert_eq!(scene.score(), 0);
@@ -303,7 +306,7 @@ async fn unreadable_pressure_calls_staff_across_a_crash_until_it_is_readable() {
         scene.stream(2, "42", &format!("{WELL}OBX||NM|150021^SYS^MDC|||mmHg")).await;
         assert!(scene.alarm(Condition::UnreadableValue).unwrap().call.is_some(), "{row}");
         scene.stream(1, "42", "OBX||NM|150021^SYS^MDC||120|mmHg").await;
-        assert_eq!(scene.alarm(Condition::UnreadableValue), None, "{row}");
+        assert_eq!(scene.alarm(Condition::UnreadableValue).is_none(), row.contains("150021"), "{row}");
     }
 }
 
@@ -321,6 +324,75 @@ async fn unreadable_value_expires_after_65_minutes_but_only_if_accepted() {
             (scene.alarm(Condition::UnreadableValue).is_some(), warnings.is_empty()),
             (is_open, minutes > 65)
         );
+    }
+}
+
+#[tokio::test]
+async fn assignment_survives_a_reload_that_was_read_before_it() {
+    let scene = Scene::new().await;
+    let ward = &scene.0.ward;
+    ward.pairing().revoke(ClientKind::Wearable, "A-1", &by()).await.unwrap();
+    let held = ward.hold_lists().await;
+    let mut reload = std::pin::pin!(ward.overview().paired());
+    assert!(futures_util::FutureExt::now_or_never(&mut reload).is_none());
+    drop(held);
+    ward.store.list(|_| Ok(())).await.unwrap();
+    ward.hl7().assign("A-1", &id("P001"), &by()).await.unwrap();
+    reload.await.unwrap();
+    assert_eq!(scene.send("42", WELL).await, Outcome::Accepted);
+}
+
+#[tokio::test]
+async fn restart_does_not_postpone_observations_that_a_monitor_brought_forward() {
+    let mut scene = Scene::new().await;
+    scene.observe(serde_json::json!({"temperature": 37.0})).await;
+    scene.stream(3, "42", "OBX||NM|147842^^MDC||170").await;
+    scene.stream(3, "42", WELL).await;
+    scene.restart().await;
+    scene.wait(3_600);
+    assert!(scene.alarm(Condition::ObservationDue).is_some());
+}
+
+#[tokio::test]
+async fn lost_sensors_alarm_says_so_and_no_older_normal_value_takes_its_place() {
+    let scene = Scene::new().await;
+    scene.observe(serde_json::json!({"spo2": 97, "systolic": 120, "temperature": 37.0})).await;
+    scene.wait(60);
+    scene.stream(20, "42", &(pressure(150_037, 60, "") + "OBX||NM|150456^^MDC||80")).await;
+    scene.stream(40, "42", WELL).await;
+    let spots = people::beds(&scene.0.ward).await.remove(0).monitoring.spot;
+    let is_marked = scene.alarm(SHOCK).unwrap().text.contains("no current reading");
+    assert_eq!(
+        (Vec::from_iter(spots.iter().map(|spot| spot.sign)), is_marked),
+        (vec![Sign::Temperature], true)
+    );
+}
+
+#[tokio::test]
+async fn observation_withdrawn_after_a_restart_brings_back_the_reading_that_it_replaced() {
+    let mut scene = Scene::new().await;
+    scene.observe(serde_json::json!({"temperature": 37.0})).await;
+    scene.stream(5, "42", "OBX||NM|150456^^MDC||80").await;
+    scene.wait(300);
+    scene.observe(serde_json::json!({"spo2": 98})).await;
+    scene.restart().await;
+    scene.0.ward.observations().withdraw_observation(&id("P001"), 2, &by()).await.unwrap();
+    assert_eq!(scene.score(), 3);
+}
+
+#[tokio::test]
+async fn another_unreadable_value_calls_again_and_a_resent_message_resolves_nothing() {
+    let scene = Scene::new().await;
+    let (normal, unreadable) =
+        (scene.message("R01", "42", &pressure(150_021, 120, "")), "OBX||NM|150021^^MDC||60|psi\r");
+    scene.deliver(&normal).await;
+    for (row, is_calling) in [(unreadable, true), (unreadable, false), ("OBX||NM|171^Sat||70|%", true)] {
+        scene.wait(90);
+        scene.stream(1, "42", &format!("{WELL}{row}")).await;
+        scene.deliver(&normal).await;
+        scene.wait(1);
+        assert_eq!(scene.alarm(Condition::UnreadableValue).unwrap().owner.is_none(), is_calling, "{row}");
+        scene.accept(Condition::UnreadableValue);
     }
 }
 

@@ -58,6 +58,9 @@ pub(crate) struct Devices {
     /// The reverse of `worn`.
     wearers: BTreeMap<DeviceId, PatientId>,
     is_loaded: bool,
+    /// Counts the changes of assignments. `changed_in` has the version of each device's last one.
+    version: u64,
+    changed_in: IdMap<DeviceId, u64>,
     overdue: BTreeSet<DeviceId>,
     recordings: Recordings,
     /// The names of the sources that may be measuring another person than their patient.
@@ -143,7 +146,17 @@ impl Devices {
         self.wearers.clone()
     }
 
+    pub(crate) const fn version(&self) -> u64 {
+        self.version
+    }
+
+    fn mark_changed(&mut self, device: DeviceId) {
+        self.version += 1;
+        self.changed_in.insert(device, self.version);
+    }
+
     pub(super) fn assign(&mut self, patient: &PatientId, device: DeviceId, name: Option<String>) {
+        self.mark_changed(device);
         self.wearers.insert(device, patient.clone());
         if !self.wears(patient, device) {
             self.worn.entry(patient.clone()).or_default().push(AssignedDevice {
@@ -157,22 +170,32 @@ impl Devices {
     pub(super) fn unassign(&mut self, patient: &PatientId, device: DeviceId) {
         self.worn.get_mut(patient).into_iter().for_each(|worn| worn.retain(|worn| worn.device != device));
         if self.wearer(device) == Some(patient) {
+            self.mark_changed(device);
             self.wearers.remove(&device);
         }
     }
 
     /// Replaces the device assignments and returns those added and removed. The first load reports none as added.
+    /// `version` is from before the clients were read. They may lack later changes, so those stay.
     pub(super) fn load<'a>(
         &mut self,
         clients: impl Iterator<Item = &'a EnrolledClient>,
+        version: u64,
         now: UnixMillis,
     ) -> [Assignments; 2] {
-        let mut removed: Assignments =
-            self.worn_devices().map(|(patient, device)| (patient.clone(), device)).collect();
-        let mut added = Assignments::new();
-        self.worn.clear();
+        let is_newer = |device: DeviceId| self.changed_in.get(&device) > Some(&version);
+        let (mut added, mut removed) = (Assignments::new(), Assignments::new());
+        self.worn.retain(|patient, worn| {
+            removed.extend(
+                worn.extract_if(.., |one| !is_newer(one.device)).map(|one| (patient.clone(), one.device)),
+            );
+            !worn.is_empty()
+        });
         for client in clients {
             let ClientId::Wearable(device) = client.id else { continue };
+            if is_newer(device) {
+                continue;
+            }
             let assignment = (client.patient.clone(), device);
             if !removed.remove(&assignment) && self.is_loaded {
                 added.insert(assignment);
@@ -187,6 +210,7 @@ impl Devices {
             });
         }
         self.wearers = self.worn_devices().map(|(patient, device)| (device, patient.clone())).collect();
+        added.iter().for_each(|(_, device)| self.mark_changed(*device));
         self.is_loaded = true;
         [added, removed]
     }

@@ -42,16 +42,13 @@ impl ChartValue {
     }
 }
 
-/// The value and time of each parameter that a device measured last.
-pub(super) type LastReadings = BTreeMap<Part, (i16, UnixMillis)>;
-
 /// A patient's last known vital signs and NEWS2 history.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Chart {
     pub(crate) known: BTreeMap<Part, ChartValue>,
     /// For each sign, the time of its last observation and the value that it replaced, so that a withdrawal can restore
     /// that value.
-    replaced: BTreeMap<Part, (UnixMillis, Option<ChartValue>)>,
+    pub(super) replaced: BTreeMap<Part, (UnixMillis, Option<ChartValue>)>,
     /// The time of the last observation, and the validity periods that earlier observations (keyed by time) had before
     /// it. A withdrawal restores them.
     unhurried: Option<(UnixMillis, BTreeMap<UnixMillis, Duration>)>,
@@ -62,7 +59,7 @@ pub(crate) struct Chart {
     /// all parameters are known again.
     pub(crate) floor: Total,
     /// The device readings that a wrong-patient mark removed. Withdrawing the mark restores them.
-    disowned: BTreeMap<Part, ChartValue>,
+    pub(super) disowned: BTreeMap<Part, ChartValue>,
     /// The last NEWS2 score of each hour.
     pub(crate) hours: VecDeque<(u64, u8)>,
 }
@@ -208,41 +205,8 @@ impl Chart {
         self.merge(Self { known: current, ..Self::default() }, scale, now);
     }
 
-    /// The points of a value. Those of SpO2 on scale 2 depend on the charted oxygen.
-    fn points(&self, part: Part, value: i16, scale: Scale) -> Option<u8> {
-        let oxygen = self.known.get(&Part::Oxygen).map(|known| known.value);
-        Signs::default().with(Part::Oxygen, oxygen).with(part, Some(value)).score(scale).points(part)
-    }
-
-    /// The device readings that score points, unless the `saved` ones score the same.
-    pub(super) fn changed_readings(&self, saved: &LastReadings, scale: Scale) -> Option<LastReadings> {
-        let readings = self
-            .known
-            .iter()
-            .filter(|(part, known)| known.by.is_none() && self.points(**part, known.value, scale) > Some(0));
-        let readings: LastReadings =
-            readings.map(|(part, known)| (*part, (known.value, known.at.wall))).collect();
-        let scored = |(part, (value, _)): (&Part, &(i16, _))| (*part, self.points(*part, *value, scale));
-        readings.iter().map(scored).ne(saved.iter().map(scored)).then_some(readings)
-    }
-
-    /// Adds the readings from before a restart, unless an observation scores as much.
-    pub(super) fn resume_readings(&mut self, saved: &LastReadings, scale: Scale, now: Now) {
-        for (&part, &(value, at)) in saved {
-            if self.points(part, value, scale)
-                > self.known.get(&part).and_then(|known| self.points(part, known.value, scale))
-            {
-                self.record_signs(
-                    &Signs::default().with(part, Some(value)),
-                    Moment::ago(now, now.wall.since(at)),
-                    None,
-                );
-            }
-        }
-    }
-
     /// Iterates over all manually observed values in the chart.
-    fn observed(&mut self) -> impl Iterator<Item = &mut ChartValue> {
+    pub(super) fn observed(&mut self) -> impl Iterator<Item = &mut ChartValue> {
         let replaced = self.replaced.values_mut().filter_map(|(_, known)| known.as_mut());
         self.known
             .values_mut()

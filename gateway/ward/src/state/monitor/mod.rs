@@ -10,6 +10,7 @@ mod monitoring;
 mod plan;
 mod related;
 mod samples;
+mod saved_chart;
 pub(crate) mod score;
 mod single;
 mod spot;

@@ -19,7 +19,7 @@ use protocol::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Monitor, chart::LastReadings, help::Answered, plan::Progress, spot::Spots, unreadable::Unreadable,
+    Monitor, help::Answered, plan::Progress, saved_chart::SavedChart, spot::Spots, unreadable::Unreadable,
     weight::Weights,
 };
 use crate::state::context::Context;
@@ -41,8 +41,7 @@ pub(crate) struct Monitoring {
     pub(super) weights: Weights,
     /// The newest first.
     pub(super) unreadable: Vec<Unreadable>,
-    /// The device readings in NEWS2, as of the last change in their points.
-    pub(super) scored: LastReadings,
+    pub(super) chart: SavedChart,
     /// The end of each standby, by its start.
     standbys: BTreeMap<u64, UnixMillis>,
     /// The previous alarm limits, if they changed during a standby. Spot readings are re-evaluated when the standby
@@ -139,7 +138,7 @@ impl Monitor {
         }
         for (patient, chart) in &mut self.charts {
             if let Some(known) = self.monitoring.get(patient) {
-                chart.resume_readings(&known.scored, cx.directory.scale(patient), now);
+                chart.resume(&known.chart, cx.directory.scale(patient), now);
             }
         }
         self.alarms = resumed;

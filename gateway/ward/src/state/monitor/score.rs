@@ -36,6 +36,16 @@ pub(super) const SOURCES: [(Part, KnownQuantity); 6] = [
 
 impl Monitor {
     pub(super) fn check_score(&mut self, cx: Context<'_>, patient: &PatientId, now: Now) {
+        self.evaluate_chart(cx, patient, now);
+        let changed = self.charts.get(patient).and_then(|chart| {
+            chart.changes(&self.monitoring.get(patient)?.chart, cx.directory.scale(patient))
+        });
+        if let Some(chart) = changed {
+            self.change_monitoring(patient).chart = chart;
+        }
+    }
+
+    fn evaluate_chart(&mut self, cx: Context<'_>, patient: &PatientId, now: Now) {
         if !self.charts.contains_key(patient) && !self.alarms.concern(patient)
             || !self.observations_count(cx, patient, now.wall)
         {
@@ -46,10 +56,6 @@ impl Monitor {
             let (measured, scale) = (self.measured(cx, patient, now), cx.directory.scale(patient));
             if let Some(chart) = self.charts.get_mut(patient) {
                 chart.apply_readings(&measured, scale, now);
-                let saved = self.monitoring.get(patient);
-                if let Some(readings) = saved.and_then(|saved| chart.changed_readings(&saved.scored, scale)) {
-                    self.change_monitoring(patient).scored = readings;
-                }
             }
             let assessed = self.assess(cx, patient, now);
             let value = Level::of(assessed.shown.points.into());

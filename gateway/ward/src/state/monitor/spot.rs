@@ -381,6 +381,17 @@ impl Monitor {
         all.retain(|spot| !spot.sign.is_pressure() || Some(spot.age_ms) == pressure);
         all.sort_by_key(|spot| (spot.sign, spot.age_ms));
         all.dedup_by_key(|spot| spot.sign);
+        // A normal value from before an ongoing limit alarm must not take the place of a lost sensor's.
+        for alarm in self.alarms.of(patient).filter(|alarm| alarm.is_ongoing()) {
+            let (Condition::TooLow(sign) | Condition::TooHigh(sign)) = alarm.condition else { continue };
+            let is_same =
+                |spot: &SpotView| spot.sign == sign || spot.sign.is_pressure() && sign.is_pressure();
+            if !all.iter().any(|spot| is_same(spot) && spot.beyond) {
+                all.retain(|spot| {
+                    !is_same(spot) || spot.age_ms <= now.wall.0.saturating_sub(alarm.onset().wall.0)
+                });
+            }
+        }
         all
     }
 }

@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use alarms::{Condition, Finding, Priority};
+use alarms::{Alarm, Condition, Finding, Priority};
 use protocol::{
     id::{DeviceId, PatientId},
-    time::UnixMillis,
+    time::{Now, UnixMillis},
 };
 use serde::{Deserialize, Serialize};
 
@@ -21,8 +21,8 @@ const MAX_PER_PATIENT: usize = 32;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Unreadable {
     pub(super) device: DeviceId,
-    /// The device's name for the value.
-    label: String,
+    /// Identifies the value among the device's.
+    key: u64,
     at: UnixMillis,
 }
 
@@ -35,27 +35,35 @@ impl Monitor {
     pub(crate) fn report_unreadable(
         &mut self,
         (patient, device): (&PatientId, DeviceId),
-        labels: &[&str],
-        is_readable: impl Fn(&str) -> bool,
-        now: UnixMillis,
+        keys: &[u64],
+        is_readable: impl Fn(u64) -> bool,
+        now: Now,
     ) {
-        let labels = labels.get(..MAX_PER_PATIENT).unwrap_or(labels);
-        let is_repeated = |one: &Unreadable| one.device == device && labels.contains(&one.label.as_str());
+        let keys = keys.get(..MAX_PER_PATIENT).unwrap_or(keys);
+        let is_repeated = |one: &Unreadable| one.device == device && keys.contains(&one.key);
         let is_resolved =
-            |one: &Unreadable| one.device == device && !is_repeated(one) && is_readable(&one.label);
+            |one: &Unreadable| one.device == device && !is_repeated(one) && is_readable(one.key);
         let known = self.unreadable(patient);
-        let is_saved = |label: &&str| {
-            known.iter().any(|one| {
-                one.device == device && one.label == *label && now.abs_diff(one.at) < SAVE_INTERVAL
+        let are_known_within = |time| {
+            keys.iter().all(|key| {
+                known
+                    .iter()
+                    .any(|one| (one.device, one.key) == (device, *key) && now.wall.abs_diff(one.at) < time)
             })
         };
-        if labels.iter().all(is_saved) && !known.iter().any(is_resolved) {
+        if are_known_within(SAVE_INTERVAL) && !known.iter().any(is_resolved) {
             return;
+        }
+        // Staff accepted the alarm for other values, so the next check raises a new one.
+        if !are_known_within(UNREADABLE_FOR)
+            && self.alarms.get(Some(patient), Condition::UnreadableValue).is_some_and(Alarm::was_accepted)
+        {
+            self.alarms.find(Some(patient), Condition::UnreadableValue, None, now);
         }
         self.mark_unsaved_spot(device);
         let known = &mut self.change_monitoring(patient).unreadable;
         known.retain(|one| !is_repeated(one) && !is_resolved(one));
-        known.splice(..0, labels.iter().map(|label| Unreadable { device, label: (*label).into(), at: now }));
+        known.splice(..0, keys.iter().map(|key| Unreadable { device, key: *key, at: now.wall }));
         known.truncate(MAX_PER_PATIENT);
     }
 

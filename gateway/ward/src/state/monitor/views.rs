@@ -247,7 +247,7 @@ impl Monitor {
         // Note that the sign is no longer measured, or a heart that has since stopped could still appear merely fast.
         if let Condition::TooLow(sign) | Condition::TooHigh(sign) = alarm.condition
             && alarm.is_ongoing()
-            && !sign.is_pressure()
+            && (!sign.is_pressure() || alarm.is_arterial())
             && !alarm.is_of_single_reading()
             && !watch.is_some_and(|watch| watch.measures(alarm, sign, now.mono))
         {

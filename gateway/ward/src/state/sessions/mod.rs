@@ -69,7 +69,7 @@ pub(crate) enum Absence {
 #[derive(Debug)]
 pub(crate) struct Sessions {
     roster: Roster,
-    links: BTreeMap<ClientId, Link>,
+    links: super::IdMap<ClientId, Link>,
     absences: BTreeMap<PatientId, Absence>,
     /// Connections that hold a session. Some may have left the roster already.
     connections: usize,
@@ -89,10 +89,10 @@ pub(crate) struct Sessions {
 }
 
 impl Sessions {
-    pub(crate) const fn new(roster: Roster) -> Self {
+    pub(crate) fn new(roster: Roster) -> Self {
         Self {
             roster,
-            links: BTreeMap::new(),
+            links: super::IdMap::default(),
             absences: BTreeMap::new(),
             connections: 0,
             revoked: Vec::new(),
