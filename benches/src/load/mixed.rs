@@ -2,6 +2,7 @@
 //! quiet period, patients go into asystole during emergency broadcasts.
 
 use std::{
+    ops::Range,
     path::Path,
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
@@ -38,6 +39,7 @@ const SOAK: Duration = Duration::from_hours(1);
 
 /// Runs the mixed load, with a quiet period of `long`. Memory readings go to the callback.
 pub fn mixed(program: &Path, size: Size, long: Duration, on_progress: impl FnMut(&str)) -> Table {
+    assert!(size.wearables > 1, "the mixed load needs at least two wearables");
     require_descriptors(size.patients + size.wearables);
     // The wearables and the screen have their own threads, so that the patients' signing does not delay them.
     let [devices, screen] =
@@ -65,22 +67,34 @@ pub fn mixed(program: &Path, size: Size, long: Duration, on_progress: impl FnMut
             site.usage.cpu_time_during("quiet", sleep(long)),
             growth(site.usage, long, on_progress)
         );
-        let (memory, mut sent) = (site.usage.kib() / 1_024.0, Vec::new());
-        for _ in 0..size.rounds {
-            let arrests = async {
-                for _ in 0..ARRESTS_PER_BROADCAST.min(size.wearables - sent.len()) {
-                    sleep(ARREST_INTERVAL).await;
-                    sent.push(wearables.stop_heart(sent.len()).await.0);
-                }
-            };
-            tokio::join!(site.usage.cpu_time_during("broadcast", site.alert()), arrests);
+        let memory = site.usage.kib() / 1_024.0;
+        let time_arrests = async |patients: Range<usize>| {
+            let mut sent = Vec::new();
+            for some in Vec::from_iter(patients.clone()).chunks(ARRESTS_PER_BROADCAST) {
+                let arrests = async {
+                    for patient in some {
+                        sleep(ARREST_INTERVAL).await;
+                        sent.push(wearables.stop_heart(*patient).await.0);
+                    }
+                };
+                tokio::join!(site.usage.cpu_time_during("broadcast", site.alert()), arrests);
+            }
+            let shown = shown.wait_for(patients.end).await;
+            Vec::from_iter(patients.zip(sent).map(|(patient, at)| shown[&patient] - at))
+        };
+        let timed = (size.rounds * ARRESTS_PER_BROADCAST).min(size.wearables / 2);
+        let (delays, open) = (time_arrests(0..timed).await, size.wearables - timed);
+        for patient in timed..open {
+            wearables.stop_heart(patient).await;
         }
-        let delays: Vec<_> =
-            shown.wait_for(sent.len()).await.into_iter().map(|(patient, at)| at - sent[patient]).collect();
+        shown.wait_for(open).await;
+        let crowded = time_arrests(open..size.wearables).await;
         let lost = crowd.lost.load(Relaxed) + size.wearables - wearables.connected();
         let mut rows = vec![
             Row::new("sample to alarm on the screen, median", ms(percentile(&delays, 50)), "ms"),
             Row::new("sample to alarm on the screen, p99", ms(percentile(&delays, 99)), "ms").goal(250.0, ""),
+            Row::new("with all other wearables in alarm, median", ms(percentile(&crowded, 50)), "ms"),
+            Row::new("with all other wearables in alarm, p99", ms(percentile(&crowded, 99)), "ms"),
             Row::new("sessions lost during the run", number(lost), "").goal(0.0, ""),
             Row::new("CPU in the quiet period", cpu.div_duration_f64(long), "cores"),
             Row::new("memory after the quiet period", memory, "MiB"),

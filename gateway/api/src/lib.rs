@@ -3,6 +3,7 @@
 
 mod access;
 mod audit;
+mod backpressure;
 mod browser;
 pub mod channels;
 mod fhir;

@@ -19,7 +19,7 @@ use tokio::{
     time::{Instant, Interval, MissedTickBehavior},
 };
 
-use crate::Api;
+use crate::{Api, backpressure::Backpressure};
 
 /// Number of events buffered for a slow screen.
 const EVENT_CAPACITY: usize = 1_024;
@@ -34,8 +34,8 @@ const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(1);
 /// Delay between the parts of a large ward's snapshot, once all screens have received the previous part. An alarm
 /// therefore queues behind at most one part.
 const NEXT_PART: Duration = Duration::from_millis(5);
-/// The alarm list is published once for a burst of events, but waits at most this long for the burst to end.
-const ALARM_BURST: Duration = Duration::from_millis(20);
+/// For each paired client, the pause between two reads of them all.
+const RELOAD_PAUSE_PER_CLIENT: Duration = Duration::from_micros(250);
 /// How long the next snapshot part waits for a screen that has stopped reading.
 const SLOW_SCREEN_TIMEOUT: Duration = Duration::from_millis(25);
 
@@ -92,8 +92,8 @@ impl Api {
         let mut tick = ticker(CHANGE_INTERVAL);
         // Paired clients are loaded in a separate task, so that a slow query does not blank the screens.
         let (mut paired, mut reading) = (None::<PairedClients>, JoinSet::new());
-        let (mut is_old, mut last) = (true, None::<Instant>);
-        let mut alarms_due = None;
+        let (mut is_old, mut last, mut loaded) = (true, None::<Instant>, Instant::now());
+        let mut queue = Backpressure::default();
         // The number of beds already sent in this snapshot, and the beds still to send.
         let (mut beds_sent, mut rest) = (0, None::<VecDeque<PatientId>>);
         let (mut next_part, mut sent) = (ticker(NEXT_PART), Instant::now());
@@ -102,28 +102,33 @@ impl Api {
         let (mut parts, mut _newest, mut _values) =
             (Vec::new(), None::<Arc<WardSnapshot>>, None::<Arc<Values>>);
         loop {
+            if queue.has_unsent_alarms()
+                && queue.is_list_due(!events.is_empty(), self.pictures.to.len(), Instant::now())
+            {
+                let list = self.ward.monitoring().alarm_list();
+                queue.list_sent(list.alarms.len(), Instant::now());
+                self.pictures.to.send(WardEvent::Alarms(list)).ok();
+            }
             tokio::select! {
                 happened = events.recv() => {
                     let is_alarm = matches!(happened, Ok(JournalEvent::Alarm { .. } | JournalEvent::Silenced { .. }));
                     // Alarms and receipts come in thousands, and change no pairing.
                     is_old |= !is_alarm && !matches!(happened, Ok(JournalEvent::Receipt { .. }));
                     if is_alarm || happened.is_err() {
-                        alarms_due.get_or_insert_with(|| Instant::now() + ALARM_BURST);
+                        queue.alarms_changed(Instant::now());
                     }
                     // Send errors are ignored: they only mean that no screen is subscribed.
                     match happened {
+                        Ok(JournalEvent::Receipt { .. }) if !queue.admits_receipt(self.pictures.to.len()) => {}
                         Ok(happened) => drop(self.pictures.to.send(happened.into())),
                         Err(RecvError::Lagged(count)) => drop(self.pictures.to.send(WardEvent::LinesLost { count })),
                         Err(RecvError::Closed) => return,
-                    }
-                    if alarms_due.take_if(|due| events.is_empty() || Instant::now() >= *due).is_some() {
-                        self.pictures.to.send(WardEvent::Alarms(self.ward.monitoring().alarm_list())).ok();
                     }
                     continue;
                 }
                 Some(read) = reading.join_next() => {
                     paired = read.ok().flatten().or(paired);
-                    last = None;
+                    (last, loaded) = (None, Instant::now());
                 }
                 () = self.pictures.newcomer.notified() => last = None,
                 _ = values.tick() => {
@@ -136,14 +141,21 @@ impl Api {
                     });
                     continue;
                 }
-                _ = tick.tick() => {}
-                _ = next_part.tick(), if rest.is_some() => {}
+                _ = tick.tick() => {
+                    if let count @ 1.. = queue.next_interval() {
+                        self.pictures.to.send(WardEvent::LinesLost { count }).ok();
+                    }
+                }
+                _ = next_part.tick(), if rest.is_some() || queue.has_unsent_alarms() => {}
             }
             if self.pictures.to.receiver_count() == 0 {
                 rest = None;
                 continue;
             }
-            if is_old && reading.is_empty() {
+            // Under overload, clients reconnect all the time, and reading them all again each time would add to it.
+            let pause = RELOAD_PAUSE_PER_CLIENT
+                * paired.as_ref().map_or(0, |paired| paired.count().try_into().unwrap_or_default());
+            if is_old && reading.is_empty() && loaded.elapsed() >= pause {
                 let ward = Arc::clone(&self.ward);
                 reading.spawn(async move { ward.overview().paired().await.ok() });
                 is_old = false;
@@ -155,7 +167,9 @@ impl Api {
                 parts.clear();
             }
             let Some(beds) = &mut rest else { continue };
-            if !self.pictures.to.is_empty() && sent.elapsed() < SLOW_SCREEN_TIMEOUT {
+            if (queue.has_unsent_alarms() || !self.pictures.to.is_empty())
+                && sent.elapsed() < SLOW_SCREEN_TIMEOUT
+            {
                 continue;
             }
             sent = Instant::now();

@@ -86,7 +86,7 @@ pub enum WardEvent {
     Beds(Latest<Beds>),
     /// The open alarms, sent to screens as soon as one changes.
     Alarms(AlarmList),
-    /// Events were dropped because the subscriber read too slowly.
+    /// Events were dropped because the subscriber read too slowly. Screens may also miss receipts while another screen lags.
     LinesLost {
         /// The number of dropped events.
         count: u64,
