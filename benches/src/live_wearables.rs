@@ -21,7 +21,7 @@ use tokio::{
 };
 
 /// Overhead of an encrypted frame in bytes: its header and authentication tag.
-const FRAME_OVERHEAD: usize = HEADER_LEN + 16;
+pub(crate) const FRAME_OVERHEAD: usize = HEADER_LEN + 16;
 /// Maximum number of concurrent wearable logins.
 const CONCURRENT_LOGINS: usize = 50;
 

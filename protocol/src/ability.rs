@@ -41,7 +41,7 @@ impl Abilities {
             ClientKind::Patient => {
                 &[Opcode::NoReceipt, Opcode::Life, Opcode::Help, Opcode::Consult, Opcode::Audit, Opcode::Home]
             }
-            ClientKind::Wearable => &[Opcode::LiveSample, Opcode::Life],
+            ClientKind::Wearable => &[Opcode::LiveSample, Opcode::Life, Opcode::Delta],
         };
         taken.iter().copied().collect()
     }

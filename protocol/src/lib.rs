@@ -29,6 +29,7 @@ pub mod client_error;
 pub mod codec;
 pub mod consult;
 pub mod credential;
+pub mod delta;
 pub mod endpoint;
 pub mod error;
 pub mod firmware;

@@ -124,6 +124,8 @@ opcodes! {
     LiveSample = 81,
     /// CLOCK, gateway to wearable, in session: the gateway's time, as confirmed by a user.
     Clock = 82,
+    /// DELTA, wearable to gateway, in session: a batch of samples, delta-encoded.
+    Delta = 83,
     /// ERROR, gateway to client, cleartext: the reason for refusing the client.
     Error = 90,
 }
@@ -151,6 +153,7 @@ impl Opcode {
                 | Self::Consult
                 | Self::LiveSample
                 | Self::Clock
+                | Self::Delta
         )
     }
 }
@@ -163,7 +166,7 @@ mod tests {
     fn opcode_numbers_are_stable() {
         let pinned = [
             1, 2, 3, 4, 5, 6, 7, 8, 10, 11, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 40, 41, 42, 50, 51,
-            52, 53, 54, 60, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 90,
+            52, 53, 54, 60, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 90,
         ]
         .map(Opcode::from_number);
         assert_eq!(pinned.map(Option::unwrap).as_slice(), Opcode::ALL);

@@ -345,6 +345,10 @@ struct WireBatch {
 }
 
 impl UnverifiedBatch {
+    pub(crate) const fn new(previous: [u8; 32], samples: Vec<Sample>) -> Self {
+        Self(WireBatch { previous, samples })
+    }
+
     /// Wraps one sample for validation. A device uses this before storing a sample, because the gateway would never
     /// accept an invalid one.
     #[must_use]

@@ -26,6 +26,7 @@ use tokio::runtime::{Builder, Runtime};
 use self::{
     goals::CryptoCosts,
     peers::{Kind, Peer},
+    rows::Row,
 };
 pub use self::{mixed::mixed, rows::Table, slope::slope};
 use crate::{check, table};
@@ -109,6 +110,12 @@ pub fn measure(program: &Path, size: Size, only: Option<Part>) -> Table {
             size,
             clock,
         ))));
+        let [[plain, batched], [_, live]] = [5, 1].map(crate::sample_source::wire_bytes);
+        table.rows.extend([
+            Row::new("sample on the wire, in a batch of five: VITALS", plain, "B"),
+            Row::new("the same as DELTA", batched, "B").goal(60.0, ""),
+            Row::new("a single sample as DELTA", live, "B"),
+        ]);
         table.notes.push(format!("{} wearables, each with one sample in flight.", size.wearables));
     }
     table

@@ -98,8 +98,10 @@ impl Home {
         self.wearable.push_ecg(&ecg, now);
         self.wearable.waveform(Signal::ECG, &ecg, true, now);
         let rate = KnownQuantity::HEART_RATE.measured(72, 0);
+        // The codes alternate, so that DELTA saves nothing and the limits also hold for devices without it.
+        let shift = u32::from(self.wearable.uplink().taken().0.is_multiple_of(2));
         let mut quantities: Vec<_> =
-            (1..19).map(|n| Quantity { code: Code::Mdc(n), ..rate.clone() }).collect();
+            (1..19).map(|n| Quantity { code: Code::Mdc(n + shift), ..rate.clone() }).collect();
         let is_beating = self.rhythm == Rhythm::NO_FINDING;
         let rate =
             if is_beating { rate } else { KnownQuantity::HEART_RATE.reading(Err(Reason::LOW_QUALITY)) };

@@ -12,6 +12,7 @@ use crate::{
     codec,
     consult::Private,
     credential::{ClientIdentity, ClientKind, PinnedGateway, Suite},
+    delta::DeltaCodec,
     error::{Fault, Refusal},
     frame::{self, Frame},
     group::{Epoch, GroupMember},
@@ -28,6 +29,7 @@ use crate::{
     patient_info::{Names, OwnVitals},
     session::Session,
     time::{Monotonic, Now, UnixMillis},
+    vitals::VitalsBatch,
 };
 
 /// An event that the client endpoint reports to its caller.
@@ -373,6 +375,23 @@ impl ClientEndpoint {
     pub fn say(&mut self, message: &FromClient<'_>, now: Now) -> Result<(), Fault> {
         let (opcode, body) = message.encode();
         if self.takes(opcode) { self.send_record(opcode, &body, now) } else { Ok(()) }
+    }
+
+    /// Sends a batch as DELTA with this session's `codec`, or as VITALS to a gateway that does not support that.
+    ///
+    /// # Errors
+    /// As [`Self::say`]. Close the session then, because the codec is ahead of the gateway's.
+    pub fn send_vitals(
+        &mut self,
+        batch: &VitalsBatch,
+        codec: &mut DeltaCodec,
+        now: Now,
+    ) -> Result<(), Fault> {
+        if self.takes(Opcode::Delta) {
+            self.send_record(Opcode::Delta, &codec.encode(batch), now)
+        } else {
+            self.say(&FromClient::Vitals(batch), now)
+        }
     }
 
     /// Whether a session is established and the gateway is known to support `opcode`.

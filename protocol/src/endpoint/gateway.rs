@@ -15,6 +15,7 @@ use crate::{
     codec,
     consult::{Private, Request},
     credential::ClientKind,
+    delta::DeltaCodec,
     error::{Fault, Refusal},
     firmware::{FirmwareRequest, FirmwareStatus},
     frame::{self, Frame, FrameError},
@@ -141,6 +142,7 @@ pub struct GatewayEndpoint {
     time_sent_at: Monotonic,
     /// The bytes that have postponed the silence timeout since the last valid record.
     unverified: u16,
+    delta: DeltaCodec,
     state: State,
     events: VecDeque<Event>,
 }
@@ -155,6 +157,7 @@ impl GatewayEndpoint {
             link: Link::new(now),
             time_sent_at: now.mono,
             unverified: 0,
+            delta: DeltaCodec(None),
             state: State::AwaitFirst,
             events: VecDeque::new(),
         }
@@ -219,7 +222,13 @@ impl GatewayEndpoint {
                 let opened = session.open(&frame, now);
                 self.state = State::Established(session);
                 if let Some(plaintext) = opened? {
-                    self.handle_message(ToGateway::decode(frame.opcode, &plaintext)?)?;
+                    let message = match (frame.opcode, self.kind) {
+                        (Opcode::Delta, ClientKind::Wearable) => {
+                            ToGateway::Vitals(self.delta.decode(&plaintext)?)
+                        }
+                        (opcode, _) => ToGateway::decode(opcode, &plaintext)?,
+                    };
+                    self.handle_message(message)?;
                 }
                 self.link.mark_alive(now);
                 self.unverified = 0;

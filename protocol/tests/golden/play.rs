@@ -408,6 +408,11 @@ pub(super) fn play() -> Recording {
     home_reading(&mut studio, &mut session);
     records(&mut Scene::default(), &studio.take().0, &mut from_client, &mut from_gateway, &mut seen);
 
+    let (mut studio, mut session) = announcing(ClientKind::Wearable, Abilities::of(ClientKind::Wearable));
+    let (_, _, mut from_client, mut from_gateway) = login_scene(Suite::Hybrid, studio.take());
+    delta_batch(&mut studio, &mut session);
+    records(&mut Scene::default(), &studio.take().0, &mut from_client, &mut from_gateway, &mut seen);
+
     // A provisioning call for the code ABC-...; `vitalward-provision` has the golden tests for the contents of such
     // frames.
     seen.insert(
@@ -416,6 +421,22 @@ pub(super) fn play() -> Recording {
     );
     seen.insert(Opcode::Error as u8, (error_frame(Fault::DeniedCodeWrong { tries_left: 2 }), None));
     Recording { json: json!({ "protocol": VERSION, "now_ms": START.wall.0, "scenes": scenes }), frames: seen }
+}
+
+/// Sends a batch before and after the gateway announces DELTA.
+fn delta_batch(studio: &mut Recorder, session: &mut InSession) {
+    let (mut batch, mut codec) = (batch(1..=2), vitalward_protocol::delta::DeltaCodec::default());
+    let changed = &mut batch.samples[1].quantities;
+    changed[0].reading.as_mut().unwrap().quality = Some(90);
+    changed[3].reading.as_mut().unwrap().value.mantissa -= 1;
+    for opcode in [Opcode::Vitals, Opcode::Delta] {
+        session.client.send_vitals(&batch, &mut codec, START).unwrap();
+        assert!(
+            matches!(&studio.deliver_to_gateway(session)[..], [gateway::Event::Vitals(got)] if *got == batch)
+        );
+        assert_eq!(studio.sent.last().unwrap().bytes[4], opcode as u8);
+        studio.send_from_gateway(session, &FromGateway::Abilities(Abilities::default().and(Opcode::Delta)));
+    }
 }
 
 /// Records a wearable's login, traffic, key update and resumption with one suite.

@@ -295,6 +295,10 @@ impl Recorder {
         message: &FromClient<'_>,
     ) -> Vec<gateway::Event> {
         session.client.say(message, self.now).unwrap();
+        self.deliver_to_gateway(session)
+    }
+
+    pub(super) fn deliver_to_gateway(&mut self, session: &mut InSession) -> Vec<gateway::Event> {
         let bytes = session.client.poll_transmit().unwrap();
         session.gateway.handle_bytes(&bytes, self.now);
         self.sent.push(Sent { from: "client", bytes });

@@ -160,6 +160,8 @@ pub struct Device<F, P, R> {
     /// Until this time, an abnormal finding overrides the sample and upload intervals.
     urgent_until: Monotonic,
     pacer: Pacer,
+    #[cfg(feature = "delta")]
+    delta: protocol::delta::DeltaCodec,
     /// The latest call for help, and the latest onset of a lethal rhythm.
     expedited: [Option<Expedited>; 2],
     boot: BootId,
@@ -247,6 +249,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
             sampled: None,
             urgent_until: now,
             pacer: Pacer::default(),
+            #[cfg(feature = "delta")]
+            delta: protocol::delta::DeltaCodec::default(),
             expedited: [None; 2],
             calls: false,
             events: Events::default(),

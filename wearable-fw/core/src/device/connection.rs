@@ -420,6 +420,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         self.status.begin_session();
         self.uplink.reconnected();
         self.pacer = Pacer::default();
+        #[cfg(feature = "delta")]
+        core::mem::take(&mut self.delta);
         self.expedited.iter_mut().flatten().for_each(|one| one.is_sent = false);
         self.upload = None;
         if let Some(bound) = &self.configuration.bound {
@@ -501,7 +503,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
 
     /// Reports a lost connection and retries with backoff. The delay is short during pairing, because the user is
     /// waiting.
-    fn retry_after_disconnect(&mut self, reason: String, now: Monotonic) {
+    pub(super) fn retry_after_disconnect(&mut self, reason: String, now: Monotonic) {
         let wait = self.line.backoff.wait(&mut self.rng);
         let wait = if self.window.is_some() { wait.min(CODE_INTERVAL) } else { wait };
         self.close_connection(now + wait);

@@ -63,6 +63,16 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
                 self.events.emit(Event::Lost(gap));
             }
             match batch {
+                #[cfg(feature = "delta")]
+                Ok(Some(batch)) => {
+                    let time = self.clock.now(now);
+                    if let Some(Err(fault)) =
+                        self.line.session().map(|session| session.send_vitals(&batch, &mut self.delta, time))
+                    {
+                        self.retry_after_disconnect(fault.to_string(), now);
+                    }
+                }
+                #[cfg(not(feature = "delta"))]
                 Ok(Some(batch)) => self.send_message(&FromClient::Vitals(&batch), now),
                 Ok(None) => break,
                 Err(error) => return self.recover(error),
