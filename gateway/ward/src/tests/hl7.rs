@@ -1,5 +1,8 @@
 //! HL7 monitors on a real ward and store, in simulated time.
 
+mod news2;
+mod unreadable;
+
 use ::alarms::{Condition, Priority, Sign};
 use ::hl7::{CodeMap, Message, Outcome};
 use gateway_model::record::{Field, Fields};
@@ -244,90 +247,6 @@ async fn low_cuff_or_line_keeps_its_priority_until_the_same_sensor_reads_normal(
 }
 
 #[tokio::test]
-async fn screens_and_news2_use_the_worse_of_cuff_and_line() {
-    for (cuff, line, seconds, cell, scored) in [
-        (60, 120, 20, "60!", 60),
-        (60, 120, 700, "120/--", 120),
-        (120, 60, 20, "60/--!", 60),
-        (60, 210, 20, "60!", 60),
-        (210, 60, 20, "60/--!", 60),
-        (120, 115, 20, "115/--", 115),
-        (95, 120, 20, "120/--", 95),
-        (95, 120, 700, "120/--", 120),
-    ] {
-        let (scene, line) = (Scene::new().await, pressure(150_037, line, "") + WELL);
-        scene.stream(1, "42", &(pressure(150_021, cuff, "") + &line)).await;
-        scene.wait(seconds);
-        scene.stream(1, "42", &line).await;
-        let bed = people::beds(&scene.0.ward).await.remove(0);
-        let signs = scene.0.ward.with_monitor(|monitor, cx, now| monitor.measured(cx, &id("P001"), now));
-        let shown = gateway_model::bed::Bed { patient: &bed, later: Duration::ZERO }.pressure_cell();
-        assert_eq!((shown.trim(), signs.get(gateway_model::news2::Part::Systolic)), (cell, Some(scored)));
-    }
-}
-
-#[tokio::test]
-async fn older_cuff_does_not_lower_news2_when_a_low_line_is_lost() {
-    for cuff in [105, 120, 210] {
-        let scene = Scene::new().await;
-        scene.observe(serde_json::json!({"oxygen": false})).await;
-        scene.stream(1, "42", &pressure(150_021, cuff, "")).await;
-        scene.stream(3, "42", &pressure(150_037, 60, "")).await;
-        scene.wait(300);
-        assert_eq!(scene.score(), 3, "{cuff}");
-    }
-}
-
-#[tokio::test]
-async fn restart_keeps_a_silent_monitors_last_values_in_news2_until_they_are_replaced() {
-    let mut scene = Scene::new().await;
-    scene.observe(serde_json::json!({"spo2": 95})).await;
-    scene.stream(5, "42", "OBX||NM|150456^^MDC||80\rOBX||NM|151562^^MDC||22").await;
-    for _ in 0..2 {
-        scene.restart().await;
-        scene.wait(1);
-        assert_eq!(scene.score(), 5);
-    }
-    scene.wait(90);
-    scene.observe(serde_json::json!({"spo2": 98})).await;
-    scene.crash().await;
-    assert_eq!(scene.score(), 2);
-    scene.stream(1, "42", "OBX||NM|151562^^MDC||15").await;
-    scene.restart().await;
-    assert_eq!(scene.score(), 0);
-}
-
-#[tokio::test]
-async fn unreadable_pressure_calls_staff_across_a_crash_until_it_is_readable() {
-    for row in ["NM|170^SYS||60", "NM|150021^SYS^MDC||60|psi", "ST|170^SYS||60/30"] {
-        let mut scene = Scene::new().await;
-        scene.stream(1, "42", &format!("{WELL}OBX||{row}")).await;
-        scene.crash().await;
-        scene.stream(2, "42", &format!("{WELL}OBX||NM|150021^SYS^MDC|||mmHg")).await;
-        assert!(scene.alarm(Condition::UnreadableValue).unwrap().call.is_some(), "{row}");
-        scene.stream(1, "42", "OBX||NM|150021^SYS^MDC||120|mmHg").await;
-        assert_eq!(scene.alarm(Condition::UnreadableValue).is_none(), row.contains("150021"), "{row}");
-    }
-}
-
-#[tokio::test]
-async fn unreadable_value_expires_after_65_minutes_but_only_if_accepted() {
-    for (is_accepted, minutes, is_open) in [(true, 64, true), (true, 66, false), (false, 66, true)] {
-        let scene = Scene::new().await;
-        scene.stream(1, "42", "OBX||NM|170^SYS||60").await;
-        if is_accepted {
-            scene.accept(Condition::UnreadableValue);
-        }
-        scene.wait(minutes * 60);
-        let warnings = scene.0.ward.hl7().status(scene.0.ward.now().mono).unwrap().unreadable;
-        assert_eq!(
-            (scene.alarm(Condition::UnreadableValue).is_some(), warnings.is_empty()),
-            (is_open, minutes > 65)
-        );
-    }
-}
-
-#[tokio::test]
 async fn assignment_survives_a_reload_that_was_read_before_it() {
     let scene = Scene::new().await;
     let ward = &scene.0.ward;
@@ -343,17 +262,6 @@ async fn assignment_survives_a_reload_that_was_read_before_it() {
 }
 
 #[tokio::test]
-async fn restart_does_not_postpone_observations_that_a_monitor_brought_forward() {
-    let mut scene = Scene::new().await;
-    scene.observe(serde_json::json!({"temperature": 37.0})).await;
-    scene.stream(3, "42", "OBX||NM|147842^^MDC||170").await;
-    scene.stream(3, "42", WELL).await;
-    scene.restart().await;
-    scene.wait(3_600);
-    assert!(scene.alarm(Condition::ObservationDue).is_some());
-}
-
-#[tokio::test]
 async fn lost_sensors_alarm_says_so_and_no_older_normal_value_takes_its_place() {
     let scene = Scene::new().await;
     scene.observe(serde_json::json!({"spo2": 97, "systolic": 120, "temperature": 37.0})).await;
@@ -366,34 +274,6 @@ async fn lost_sensors_alarm_says_so_and_no_older_normal_value_takes_its_place() 
         (Vec::from_iter(spots.iter().map(|spot| spot.sign)), is_marked),
         (vec![Sign::Temperature], true)
     );
-}
-
-#[tokio::test]
-async fn observation_withdrawn_after_a_restart_brings_back_the_reading_that_it_replaced() {
-    let mut scene = Scene::new().await;
-    scene.observe(serde_json::json!({"temperature": 37.0})).await;
-    scene.stream(5, "42", "OBX||NM|150456^^MDC||80").await;
-    scene.wait(300);
-    scene.observe(serde_json::json!({"spo2": 98})).await;
-    scene.restart().await;
-    scene.0.ward.observations().withdraw_observation(&id("P001"), 2, &by()).await.unwrap();
-    assert_eq!(scene.score(), 3);
-}
-
-#[tokio::test]
-async fn another_unreadable_value_calls_again_and_a_resent_message_resolves_nothing() {
-    let scene = Scene::new().await;
-    let (normal, unreadable) =
-        (scene.message("R01", "42", &pressure(150_021, 120, "")), "OBX||NM|150021^^MDC||60|psi\r");
-    scene.deliver(&normal).await;
-    for (row, is_calling) in [(unreadable, true), (unreadable, false), ("OBX||NM|171^Sat||70|%", true)] {
-        scene.wait(90);
-        scene.stream(1, "42", &format!("{WELL}{row}")).await;
-        scene.deliver(&normal).await;
-        scene.wait(1);
-        assert_eq!(scene.alarm(Condition::UnreadableValue).unwrap().owner.is_none(), is_calling, "{row}");
-        scene.accept(Condition::UnreadableValue);
-    }
 }
 
 #[tokio::test]
@@ -432,51 +312,6 @@ async fn one_time_in_the_future_costs_no_other_value() {
         format!("{WELL}OBX||NM|150364^^MDC||37|Cel||||||||20990101000000\r{}", pressure(150_021, 60, ""));
     scene.stream(1, "42", &rows).await;
     assert_eq!((scene.alarm(SHOCK).is_some(), scene.stored().await), (true, 3));
-}
-
-#[tokio::test]
-async fn unmapped_vital_sign_warns_and_counts_as_no_data() {
-    let mut scene = Scene::new().await;
-    // The restart makes it a monitor that has never sent a rate under a known code.
-    scene.crash().await;
-    scene.stream(140, "", "OBX||NM|001000^HR||32|bpm\rOBX||NM|188736^^MDC||80|kg").await;
-    assert_eq!(
-        (scene.alarm(Condition::NoData).unwrap().priority, scene.stored().await),
-        (Priority::High, 140)
-    );
-    assert_eq!(scene.0.ward.hl7().status(scene.0.ward.now().mono).unwrap().unreadable, ["A-1"]);
-}
-
-#[tokio::test]
-async fn value_that_may_be_a_missing_vital_sign_warns_without_a_unit_too() {
-    let (cuff, oxygen) = ("OBX||NM|170^NIBP S||60\r", "OBX||NM|171^Sat||97|%\r");
-    let known = pressure(150_021, 120, "") + "OBX||NM|150456^^MDC||97\rOBX||NM|151562^^MDC||15\r";
-    for (rows, warnings) in [
-        ("OBX||NM|9^PVCs||0\r", 0),
-        (cuff, 1),
-        (&format!("{known}{cuff}"), 1),
-        (oxygen, 1),
-        (&format!("{known}{oxygen}"), 0),
-    ] {
-        let scene = Scene::new().await;
-        scene.stream(1, "42", &known).await;
-        scene.stream(1, "42", &format!("{rows}{WELL}")).await;
-        assert_eq!(
-            scene.0.ward.hl7().status(scene.0.ward.now().mono).unwrap().unreadable.len(),
-            warnings,
-            "{rows}"
-        );
-        assert_eq!(scene.0.ward.hl7().monitors()[0].refused.concat().contains("map local 17"), warnings == 1);
-    }
-}
-
-#[tokio::test]
-async fn unmapped_pressure_in_one_value_warns() {
-    let scene = Scene::new().await;
-    for (text, warnings) in [("1/2", 0), ("60/30 (40)", 1)] {
-        scene.stream(1, "42", &format!("{WELL}OBX||ST|170^NIBP||{text}")).await;
-        assert_eq!(scene.0.ward.hl7().status(scene.0.ward.now().mono).unwrap().unreadable.len(), warnings);
-    }
 }
 
 #[tokio::test]
@@ -549,19 +384,6 @@ async fn silence_after_a_spot_check_raises_no_alarm() {
         assert_eq!(scene.deliver_from(Peer { takes_spot_checks, ..peer() }, &text).await, Outcome::Accepted);
         (0..130).for_each(|_| scene.wait(1));
         assert_eq!(scene.0.ward.monitoring().alarms(), [], "{rows}");
-    }
-}
-
-#[tokio::test]
-async fn spot_check_counts_towards_news2_for_four_hours_across_a_restart() {
-    let mut scene = Scene::new().await;
-    let text = scene.message("R01", "", "OBX||NM|150456^^MDC||80");
-    scene.deliver_from(Peer { takes_spot_checks: true, ..peer() }, &text).await;
-    scene.crash().await;
-    for (seconds, expected) in [(3_600, Some(80)), (4 * 3_600, None)] {
-        scene.wait(seconds);
-        let signs = scene.0.ward.with_monitor(|monitor, cx, now| monitor.measured(cx, &id("P001"), now));
-        assert_eq!(signs.get(gateway_model::news2::Part::SpO2), expected);
     }
 }
 
