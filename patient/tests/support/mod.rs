@@ -594,7 +594,9 @@ impl Patient {
             }
             self.task.await.unwrap()
         };
-        let ended = tokio::time::timeout(WAIT_TIMEOUT, draining).await.expect("the agent never ended");
+        let ended = tokio::time::timeout(WAIT_TIMEOUT, draining).await;
+        let ended =
+            ended.unwrap_or_else(|_| panic!("the agent never ended; received {:#?}", self.seen_events));
         (self.seen_events, ended)
     }
 }

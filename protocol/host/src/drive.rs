@@ -17,7 +17,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadHalf, Wr
 
 use crate::{clock::Clock, entropy::system_rng};
 
-/// Timeout for flushing the disconnect message when closing.
+/// Timeout for sending or receiving the disconnect message when a connection closes.
 const CLOSE_LIMIT: Duration = Duration::from_secs(2);
 
 /// A split stream with its buffers. Every step is cancel-safe and loses no data.
@@ -27,6 +27,8 @@ struct Pipe<S> {
     writer: WriteHalf<S>,
     outgoing: Vec<u8>,
     unflushed: bool,
+    /// A write error, held back until the peer's last bytes have been read. They may say why it closed the connection.
+    write_error: Option<io::Error>,
     incoming: Box<[u8; 16 * 1024]>,
 }
 
@@ -40,13 +42,28 @@ enum IoStep {
 impl<S: AsyncRead + AsyncWrite> Pipe<S> {
     fn new(stream: S) -> Self {
         let (reader, writer) = tokio::io::split(stream);
-        Self { reader, writer, outgoing: Vec::new(), unflushed: false, incoming: Box::new([0; 16 * 1024]) }
+        Self {
+            reader,
+            writer,
+            outgoing: Vec::new(),
+            unflushed: false,
+            write_error: None,
+            incoming: Box::new([0; 16 * 1024]),
+        }
     }
 
     /// Reads, writes pending output, or sleeps until `due`, whichever completes first.
     async fn turn(&mut self, now: Now, due: Option<Monotonic>) -> io::Result<IoStep> {
         let sleep = due.map_or(Duration::MAX, |due| due.since(now.mono));
-        let Self { reader, writer, outgoing, unflushed, incoming } = self;
+        let Self { reader, writer, outgoing, unflushed, write_error, incoming } = self;
+        if let Some(error) = write_error {
+            return match tokio::time::timeout(CLOSE_LIMIT, reader.read(&mut incoming[..])).await {
+                Ok(Ok(count @ 1..)) => Ok(IoStep::Read(count)),
+                // A TLS alert explains more than the failed write.
+                Ok(Err(alert)) if alert.kind() == io::ErrorKind::InvalidData => Err(alert),
+                _ => Err(std::mem::replace(error, error.kind().into())),
+            };
+        }
         let sends = *unflushed || !outgoing.is_empty();
         let sending = async {
             if outgoing.is_empty() { writer.flush().await.map(|()| 0) } else { writer.write(outgoing).await }
@@ -55,7 +72,10 @@ impl<S: AsyncRead + AsyncWrite> Pipe<S> {
             biased;
             sent = sending, if sends => {
                 *unflushed = !outgoing.is_empty();
-                outgoing.drain(..sent?);
+                match sent {
+                    Ok(count) => drop(outgoing.drain(..count)),
+                    Err(error) => *write_error = Some(error),
+                }
                 Ok(IoStep::Wrote)
             }
             read = reader.read(&mut incoming[..]) => match read? {
@@ -176,5 +196,27 @@ pub async fn pair<S: AsyncRead + AsyncWrite + Unpin>(
             IoStep::Wrote => {}
             IoStep::TimedOut => endpoint.handle_timeout(clock.now()),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn failed_write_does_not_hide_the_peers_last_message() {
+        let (stream, mut peer) = tokio::io::duplex(64);
+        peer.write_all(b"revoked").await.unwrap();
+        drop(peer);
+        let (mut pipe, mut received) = (Pipe::new(stream), Vec::new());
+        pipe.outgoing.extend(b"heartbeat");
+        let error = loop {
+            match pipe.turn(Clock::start().now(), None).await {
+                Ok(IoStep::Read(count)) => received.extend_from_slice(&pipe.incoming[..count]),
+                Ok(_) => {}
+                Err(error) => break error,
+            }
+        };
+        assert_eq!((&received[..], error.kind()), (&b"revoked"[..], io::ErrorKind::BrokenPipe));
     }
 }
