@@ -10,7 +10,7 @@ use protocol::time::UnixMillis;
 
 use super::{Bed, text::Translator};
 
-/// The number of two-line rows that fit on an A4 or Letter page.
+/// The number of two-line rows that fit on an A4 or Letter page. A row with two alarms counts twice.
 const ROWS: usize = 30;
 /// The width of the text that fits into two lines of a cell.
 const CELL: usize = 46;
@@ -36,7 +36,13 @@ fn urgency(alarm: &AlarmView) -> impl Ord + use<> {
 pub(super) fn summary(beds: &[Bed], hidden: usize, translator: Translator, until: UnixMillis) -> Markup {
     let mut beds: Vec<&Bed> = beds.iter().collect();
     beds.sort_by_cached_key(|bed| acuity(&bed.patient));
-    let more = beds.len().saturating_sub(ROWS);
+    let mut height = 0;
+    let fits = |bed: &&&Bed| {
+        height += headline_alarms(&bed.patient.needs).len().max(1);
+        height <= ROWS
+    };
+    let shown = beds.iter().take_while(fits).count();
+    let more = beds.len() - shown;
     let headings = [
         "patient",
         "person.born",
@@ -51,7 +57,7 @@ pub(super) fn summary(beds: &[Bed], hidden: usize, translator: Translator, until
             @if hidden > 0 { p class="urgent" { (translator.fill("handover.hidden", "{count}", hidden)) } }
             table {
                 thead { tr { @for key in headings { th { (translator.t(key)) } } } }
-                tbody { @for bed in beds.iter().take(ROWS) { (row(bed, translator, until)) } }
+                tbody { @for bed in beds.iter().take(shown) { (row(bed, translator, until)) } }
             }
             @if more > 0 { p class="urgent" { (translator.fill("handover.more", "{count}", more)) } }
             p { (translator.t("handover.omits")) }
@@ -59,21 +65,27 @@ pub(super) fn summary(beds: &[Bed], hidden: usize, translator: Translator, until
     }
 }
 
+/// After a single reading or an administrative change, a latched alarm's condition may persist.
+fn has_ended(alarm: &AlarmView) -> bool {
+    alarm.state == alarms::State::Latched && alarm.course.latch.is_none_or(|latch| latch == Latch::Late)
+}
+
 /// An ended alarm says so first, because the cell may cut off the text's end.
 fn describe(alarm: &AlarmView, translator: Translator) -> String {
     let text = translator.alarm(alarm);
-    // After a single reading or an administrative change, the condition may persist.
-    let has_ended =
-        alarm.state == alarms::State::Latched && alarm.course.latch.is_none_or(|latch| latch == Latch::Late);
-    if has_ended { format!("{}: {text}", translator.t("handover.ended")) } else { text }
+    if has_ended(alarm) { format!("{}: {text}", translator.t("handover.ended")) } else { text }
+}
+
+/// The most urgent alarm that continues, followed by an ended one that is more urgent.
+fn headline_alarms(alarms: &[AlarmView]) -> Vec<&AlarmView> {
+    let continuing = alarms.iter().rev().filter(|alarm| !has_ended(alarm)).max_by_key(|alarm| urgency(alarm));
+    let ended = alarms.iter().rev().max_by_key(|alarm| urgency(alarm)).filter(|alarm| has_ended(alarm));
+    continuing.into_iter().chain(ended).collect()
 }
 
 fn row(Bed { patient, person, has_scale_2, .. }: &Bed, translator: Translator, until: UnixMillis) -> Markup {
-    let alarm = patient.needs.iter().rev().max_by_key(|alarm| urgency(alarm));
-    let alarm = alarm.map(|alarm| describe(alarm, translator)).or_else(|| {
-        let standby = patient.standby_until.as_ref()?;
-        Some(translator.with_time("away_until", standby, until))
-    });
+    let alarms = headline_alarms(&patient.needs);
+    let standby = patient.standby_until.as_ref().filter(|_| alarms.is_empty());
     let [resuscitation, allergies] = translator.clinical_facts(person).unwrap_or_default();
     html! {
         tr {
@@ -85,8 +97,12 @@ fn row(Bed { patient, person, has_scale_2, .. }: &Bed, translator: Translator, u
                 @if *has_scale_2 { br; (translator.t("handover.scale")) }
             }
             td.urgent[!patient.needs.is_empty()] {
-                (truncate_to_width(&alarm.unwrap_or_default(), CELL))
-                @if patient.needs.len() > 1 { " +" (patient.needs.len() - 1) }
+                @if let Some(standby) = standby { (truncate_to_width(&translator.with_time("away_until", standby, until), CELL)) }
+                @for (line, alarm) in alarms.iter().enumerate() {
+                    @if line > 0 { br; }
+                    (truncate_to_width(&describe(alarm, translator), CELL))
+                }
+                @if patient.needs.len() > alarms.len() { " +" (patient.needs.len() - alarms.len()) }
             }
             td { (resuscitation) }
             td { bdi { (truncate_to_width(&allergies.replace('\n', "; "), CELL)) } }
@@ -112,6 +128,21 @@ mod tests {
             alarm.course.latch = latch;
             assert_eq!(describe(&alarm, translator).starts_with("ended: "), is_marked, "{state:?} {latch:?}");
         }
+    }
+
+    #[test]
+    fn ended_alarm_never_hides_one_that_continues() {
+        let hypoxia = Condition::TooLow(alarms::Sign::SpO2);
+        let mut alarms = [Condition::NoHeartbeat, hypoxia].map(|condition| AlarmView {
+            state: alarms::State::On,
+            priority: alarms::Priority::High,
+            ..alarm_fixture(condition, "")
+        });
+        let shown =
+            |alarms: &[_]| Vec::from_iter(headline_alarms(alarms).iter().map(|alarm| alarm.condition));
+        assert_eq!(shown(&alarms), [Condition::NoHeartbeat]);
+        alarms[0].state = alarms::State::Latched;
+        assert_eq!(shown(&alarms), [hypoxia, Condition::NoHeartbeat]);
     }
 
     #[test]
