@@ -267,7 +267,13 @@ mod tests {
                 matches!(event(), WardEvent::Beds(part) if part.get().unwrap().before == BEDS_PER_LOCK);
             parts += usize::from(is_second);
             if !is_second {
-                assert!(!matches!(torn.join(event()), Some(WardEvent::Picture(_))), "beds are missing");
+                let joined = torn.join(event());
+                if matches!(event(), WardEvent::Picture(_)) {
+                    assert!(
+                        matches!(joined, Some(WardEvent::Alarms(_))),
+                        "without all beds, only the alarms count"
+                    );
+                }
             }
             if let Some(WardEvent::Picture(picture)) = whole.join(event()) {
                 break picture.take().unwrap();

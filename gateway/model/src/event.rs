@@ -191,7 +191,8 @@ impl SnapshotAssembler {
                 let mut picture = picture.take()?;
                 let beds = std::mem::take(beds);
                 if std::mem::take(&mut picture.before) != beds.len() {
-                    return None;
+                    // A screen that has lost beds may have lost an alarm list too.
+                    return Some(WardEvent::Alarms(picture.calls));
                 }
                 picture.patients.splice(..0, beds);
                 Some(WardEvent::Picture(Latest::Taken(Arc::new(picture))))

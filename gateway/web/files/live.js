@@ -188,10 +188,12 @@ function applyEvent(event) {
       if (event.before === parts.length) parts.push(...event.patients);
       return;
     case "picture":
+      // The alarms count even if beds are missing, because an alarm list may have been lost with them.
+      ({ calls } = event);
+      alarmsUpdatedAt = estimateSendTime(event.status.uptime_ms);
       if (event.before === parts.length) {
-        alarmsUpdatedAt = estimateSendTime(event.status.uptime_ms);
         place([...parts, ...event.patients], alarmsUpdatedAt);
-        ({ status, wearables, calls } = event);
+        ({ status, wearables } = event);
       }
       parts = [];
       break;
