@@ -11,6 +11,10 @@
 
 use benches::{hospital, markdown::aligned, table};
 
+/// The gateway runs in this process, so it needs the program's allocator.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() {
     let is_smoke = std::env::args().any(|argument| argument == "--test");
     // Run long enough for replay-detection entries to expire and for samples to be compacted into files.

@@ -1,4 +1,4 @@
-//! The mixed load: connected patients, live wearables, automatic backups and a screen that shows the whole ward. After a
+//! The mixed load: connected patients, live wearables, automatic backups and a wall that shows all beds. After a
 //! quiet period, patients go into asystole during emergency broadcasts.
 
 use std::{
@@ -8,9 +8,6 @@ use std::{
     time::Duration,
 };
 
-use gateway::ward::alarms::Condition;
-use gateway_console::client::Watch;
-use gateway_model::event::WardEvent;
 use host::Clock;
 use tokio::{
     runtime::{Builder, Handle},
@@ -26,6 +23,7 @@ use super::{
     runtime,
     slope::{MAX_GROWTH_KIB_PER_HOUR, growth},
     test_gateway::{EventOutput, TestGateway},
+    wall,
 };
 use crate::{
     alarms::{SAMPLE_BACKDATE, percentile},
@@ -41,9 +39,8 @@ const SOAK: Duration = Duration::from_hours(1);
 pub fn mixed(program: &Path, size: Size, long: Duration, on_progress: impl FnMut(&str)) -> Table {
     assert!(size.wearables > 1, "the mixed load needs at least two wearables");
     require_descriptors(size.patients + size.wearables);
-    // The wearables and the screen have their own threads, so that the patients' signing does not delay them.
-    let [devices, screen] =
-        [(); 2].map(|()| Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap());
+    // The wearables have their own thread, so that the patients' signing does not delay them.
+    let devices = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     let (clock, patients) = (Clock::start(), runtime());
     let site =
         patients.block_on(TestGateway::open(program, size.patients, size.wearables, EventOutput::Discarded));
@@ -57,8 +54,7 @@ pub fn mixed(program: &Path, size: Size, long: Duration, on_progress: impl FnMut
         SAMPLE_BACKDATE,
     ));
     let shown = Arc::new(Milestone::new("asystole alarms are on the screen", clock));
-    let events = screen.block_on(async { site.control().await.watch(true).await.unwrap() });
-    screen.spawn(note_arrests(events, Arc::clone(&shown)));
+    let _wall = wall::open(&site, Arc::clone(&shown));
     let rows = patients.block_on(async {
         let crowd = ClientPool::new(&site.patients, clock);
         let _clients = crowd.connect_clients(0..size.patients, CONCURRENT_LOGINS, &Handle::current());
@@ -104,18 +100,4 @@ pub fn mixed(program: &Path, size: Size, long: Duration, on_progress: impl FnMut
         rows
     });
     Table { rows, notes: vec![format!("{} patients and {} live wearables.", size.patients, size.wearables)] }
-}
-
-/// Notes when each patient's asystole first appears in the screen's alarm list.
-async fn note_arrests(mut events: Watch, shown: Arc<Milestone>) {
-    while let Some(event) = events.next().await {
-        let alarms = match event {
-            WardEvent::Alarms(list) => list.alarms,
-            WardEvent::Picture(snapshot) => snapshot.take().unwrap().calls.alarms,
-            _ => continue,
-        };
-        for alarm in alarms.into_iter().filter(|alarm| alarm.condition == Condition::NoHeartbeat) {
-            shown.set(alarm.patient.unwrap().trim_start_matches('P').parse().unwrap());
-        }
-    }
 }

@@ -12,6 +12,7 @@ mod rows;
 mod samples;
 mod slope;
 mod test_gateway;
+mod wall;
 mod ward;
 
 use std::{

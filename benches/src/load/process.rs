@@ -31,6 +31,16 @@ impl Process {
         Self(command.stdin(Stdio::null()).stdout(Stdio::null()).spawn().unwrap())
     }
 
+    /// Starts a program, and passes each line of its output to the callback on another thread.
+    pub(super) fn follow(command: &mut Command, on_line: impl FnMut(String) + Send + 'static) -> Self {
+        let spawned = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn();
+        let mut child =
+            spawned.unwrap_or_else(|error| panic!("cannot start {:?}: {error}", command.get_program()));
+        let output = BufReader::with_capacity(1 << 16, child.stdout.take().unwrap());
+        thread::spawn(move || output.lines().map_while(Result::ok).for_each(on_line));
+        Self(child)
+    }
+
     pub(super) fn has_ended(&mut self) -> bool {
         self.0.try_wait().unwrap().is_some()
     }

@@ -1,7 +1,13 @@
 //! Runs the `gateway` executable with many paired clients. Each has its own keys, and the pairings are written to the
 //! database before start-up.
 
-use std::{net::SocketAddr, path::Path, process::Command, sync::Arc, time::Duration};
+use std::{
+    net::SocketAddr,
+    path::{Path, PathBuf},
+    process::Command,
+    sync::Arc,
+    time::Duration,
+};
 
 use crypto::identity::SigningKey;
 use gateway::{app::DATABASE, keyfile};
@@ -45,6 +51,7 @@ pub(super) struct TestGateway {
     pub(super) patients: PortClients,
     pub(super) wearables: PortClients,
     pub(super) usage: Usage,
+    program: PathBuf,
     _process: Process,
     folder: TempDir,
 }
@@ -78,7 +85,7 @@ impl TestGateway {
             "--mdns",
             "no",
             "--web",
-            "off",
+            "127.0.0.1:0",
             "--listen",
             "127.0.0.1:0",
         ]);
@@ -101,12 +108,21 @@ impl TestGateway {
             patients: PortClients { address: tls, pinned: of_patients, clients: computers },
             wearables: PortClients { address: plain, pinned: of_wearables, clients: wearables },
             usage: process.usage(),
+            program: program.to_owned(),
             _process: process,
             folder,
         }
     }
 
-    pub(super) async fn control(&self) -> Client {
+    /// Runs a gateway command, and returns a text field of its JSON output.
+    pub(super) fn ask(&self, arguments: &[&str], field: &str) -> String {
+        let mut command = Command::new(&self.program);
+        command.args(arguments).args(["--json", "--data-dir"]).arg(self.folder.path().join("data"));
+        let output: serde_json::Value = serde_json::from_slice(&command.output().unwrap().stdout).unwrap();
+        output[field].as_str().unwrap_or_else(|| panic!("{output}")).to_owned()
+    }
+
+    async fn control(&self) -> Client {
         Client::connect(&self.folder.path().join("data")).await.unwrap()
     }
 

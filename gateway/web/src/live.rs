@@ -19,6 +19,13 @@ use crate::request::{HttpError, WebCaller, signed_out, with_display_text};
 /// Number of past events sent when a stream opens.
 const PAST_EVENTS: u32 = 200;
 
+#[derive(serde::Serialize)]
+#[serde(tag = "event", rename = "values")]
+struct ValuesEvent<'a> {
+    #[serde(flatten)]
+    values: &'a Values,
+}
+
 struct LiveStream {
     visitor: WebCaller,
     viewer: Viewer,
@@ -54,7 +61,7 @@ impl LiveStream {
                 },
                 values = self.values.recv() => match values {
                     // Skip an update that was superseded before it was read.
-                    Ok(values) => values.get().map(|values| self.viewer.values(&self.visitor.api, values)).map(|values| json!({ "event": "values", "uptime_ms": values.uptime_ms, "patients": values.patients }).to_string()),
+                    Ok(values) => values.get().map(|values| self.viewer.values(&self.visitor.api, values)).and_then(|values| serde_json::to_string(&ValuesEvent { values: &values }).ok()),
                     Err(RecvError::Lagged(_)) => None,
                     Err(RecvError::Closed) => return None,
                 },
