@@ -17,7 +17,7 @@ const KEYS = {
   mail: "server! from! user password | ca allow_plain hello_name rate_burst rate_per_minute rate_per_day",
   telegram: "token! | api ca proxy allow_plain",
   ntfy: "server! token | ca proxy allow_plain rate_burst rate_per_minute rate_per_day",
-  mqtt: "broker! topics subscribe user password broker_may_read | interval ca certificate certificate_key allow_plain",
+  mqtt: "broker! topics subscribe user password broker_may_read | interval spot_devices ca certificate certificate_key allow_plain",
   webhook: "url! secret! events! | ca proxy allow_plain",
 };
 /** The input type of each key that is not plain text. @type {Record<string, string>} */
@@ -25,7 +25,8 @@ const TYPES = { password: "password", token: "password", proxy: "password", ca: 
   allow_plain: "checkbox", broker_may_read: "checkbox", rate_burst: "number", rate_per_minute: "number", rate_per_day: "number" };
 /** @type {Record<string, string>} */
 const EXAMPLES = { "mail.server": "smtp+starttls://mail.clinic.example", "mail.from": "ward@clinic.example", "ntfy.server": "https://ntfy.clinic.example",
-  "mqtt.broker": "mqtts://broker.clinic.example", "mqtt.subscribe": "hospital/+/ward/+/patient/+", "webhook.url": "https://pager.clinic.example/hook", "webhook.events": "alarm, duty" };
+  "mqtt.broker": "mqtts://broker.clinic.example", "mqtt.subscribe": "hospital/+/ward/+/patient/+", "mqtt.spot_devices": "hospital_1_patient_7, hospital_1_patient_8",
+  "webhook.url": "https://pager.clinic.example/hook", "webhook.events": "alarm, duty" };
 
 const isNamed = (/** @type {Kind} */ kind) => kind === "mqtt" || kind === "webhook";
 const title = (/** @type {Kind} */ kind, name = "") => [t(`service.${kind}`), name].filter(Boolean).join(": ");
@@ -52,7 +53,7 @@ function sectionOf(all, typed, old) {
   return Object.fromEntries(all.filter(({ name }) => !name.includes(".")).flatMap(({ name, type }) => {
     const text = type === "password" ? typed[name] ?? "" : typed[name]?.trim() ?? "";
     if (!text && old?.secrets.includes(name) && !typed[`${name}.clear`]) return [];
-    return [[name, name === "events" ? text.split(/[\s,]+/).filter(Boolean) : type === "checkbox" ? text === "yes" : type === "number" && text ? Number(text) : text]];
+    return [[name, ["events", "spot_devices"].includes(name) ? text.split(/[\s,]+/).filter(Boolean) : type === "checkbox" ? text === "yes" : type === "number" && text ? Number(text) : text]];
   }));
 }
 

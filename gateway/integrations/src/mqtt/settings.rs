@@ -36,6 +36,9 @@ pub struct MqttSettings {
     /// How often the monitors send, up to `"5m"`. Default: `"1s"`.
     #[serde(default, deserialize_with = "gateway_model::settings::length")]
     interval: Option<String>,
+    /// The names of devices that take spot checks, so that their silence raises no `no data` alarm. Default: none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    spot_devices: Vec<WearableName>,
     /// Allow a connection without TLS. The `production` profile rejects this. Default: `false`.
     #[serde(default)]
     allow_plain: bool,
@@ -154,7 +157,8 @@ impl Brokers {
             if self.subscriptions.iter().any(|other| other.source.url == url && other.filter == filter) {
                 return twice();
             }
-            let source = Source { url, cadence: settings.cadence()? };
+            let source =
+                Source { url, cadence: settings.cadence()?, spot_devices: settings.spot_devices.clone() };
             let keys = settings.keys.clone();
             self.subscriptions.push(Subscription { source, login: settings.login(), filter, keys });
         }
@@ -268,8 +272,10 @@ impl MqttSettings {
             "this section neither publishes nor subscribes; set topics (to publish), subscribe (to receive readings), or both"
         } else if self.topics != Some(Topics::Pico) && self.double_slash.or(self.addresses).is_some() {
             "double_slash and addresses apply only to topics = \"pico\"; leave them out"
-        } else if self.subscribe.is_none() && (self.keys.is_some() || self.interval.is_some()) {
-            "keys and interval require subscribe; set subscribe, or remove those two settings"
+        } else if self.subscribe.is_none()
+            && (self.keys.is_some() || self.interval.is_some() || !self.spot_devices.is_empty())
+        {
+            "spot_devices, keys and interval require subscribe; set subscribe, or remove those settings"
         } else if !self.subscribe.as_deref().is_none_or(matches_device_topics) {
             &format!("subscribe must be \"{ALL_TOPICS}\", optionally with an id in place of a + wildcard")
         } else {

@@ -12,7 +12,7 @@ use protocol::{
     id::{ClientId, DeviceId, WearableName},
     reading::Method,
     time::UnixMillis,
-    vitals::Sample,
+    vitals::{KnownQuantity, Sample},
 };
 use tokio::time::sleep;
 
@@ -61,7 +61,7 @@ impl MqttService<'_> {
         let mut is_whole = true;
         for opened in opened {
             let hospital = &mut *self.hospital();
-            match self.ingest_reading(hospital, &opened, &mut unsaved) {
+            match self.ingest_reading(hospital, &opened, source, &mut unsaved) {
                 Ok(()) => {}
                 Err(Refusal::Replay) if opened.is_repeat => {}
                 Err(Refusal::NoPatient) if damaged.contains(&opened.bed.device) => {
@@ -102,7 +102,7 @@ impl MqttService<'_> {
             let was_set_right = |last| last > opened.arrived && opened.dated().is_some();
             if session.previewed.is_none_or(|(last, _)| time > last || was_set_right(last)) {
                 session.previewed = Some((time, opened.arrived));
-                let report = self.report(device, session, opened, score::of(&opened.vitals.values));
+                let report = self.report(device, session, opened, source, score::of(&opened.vitals.values));
                 session.feed.preview(report);
             }
         }
@@ -154,12 +154,13 @@ impl MqttService<'_> {
         self,
         hospital: &mut MqttMonitors,
         opened: &ValidatedReading,
+        source: &Source,
         unsaved: &mut ByDevice,
     ) -> Result<(), Refusal> {
         let began = self.ward.clock.elapsed();
         let (device, session) = self.session_for(hospital, opened)?;
         let score = score::of(&opened.vitals.values);
-        let report = self.report(device, session, opened, score);
+        let report = self.report(device, session, opened, source, score);
         let sample = session.feed.submit(report);
         let heard = &mut device.heard;
         heard.key = opened.mark.map(|(key, _)| key);
@@ -196,16 +197,25 @@ impl MqttService<'_> {
         device: &mut Device,
         session: &mut Session,
         opened: &ValidatedReading,
+        source: &Source,
         score: Option<Score>,
     ) -> Report {
         device.heard.last = Some((opened.bed.clone(), opened.arrived));
         session.heard = self.ward.now().mono;
         (session.is_late, session.is_undated) = (opened.age() > session.limit, opened.dated().is_none());
         let method = if opened.is_protected() { Method::MONITOR } else { Method::INSECURE_LINK };
+        let quantities = opened.vitals.quantities(method, score);
+        let has = |known: &KnownQuantity| quantities.iter().any(|one| one.code == known.code);
+        // A cuff reports a pulse with its pressure.
+        let is_monitor =
+            has(&KnownQuantity::SPO2) || has(&KnownQuantity::HEART_RATE) && !has(&KnownQuantity::SYSTOLIC);
+        if is_monitor && !source.spot_devices.contains(&opened.bed.device) {
+            session.feed.expect_continuous();
+        }
         Report {
             taken: opened.corrected_time(session.previewed),
             simulated: opened.vitals.simulated,
-            quantities: opened.vitals.quantities(method, score),
+            quantities,
         }
     }
 

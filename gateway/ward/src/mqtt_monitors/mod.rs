@@ -43,6 +43,8 @@ pub struct Source {
     pub url: String,
     /// How often this broker's devices send readings.
     pub cadence: Cadence,
+    /// The devices that take spot checks. The messages cannot tell them from a monitor that has failed.
+    pub spot_devices: Vec<WearableName>,
 }
 
 /// A raw message from the MQTT broker.

@@ -1,4 +1,4 @@
-//! Tests of MQTT monitor messages with a corrupt store or an erased patient.
+//! Tests of MQTT monitor messages: spot checks, a corrupt store and an erased patient.
 
 use ::hospital::{
     Bed, Envelope, Key, Refusal, Vitals,
@@ -8,6 +8,44 @@ use protocol::cadence::Cadence;
 
 use super::*;
 use crate::mqtt_monitors::{KeyChange, Message, Source};
+
+fn source() -> Source {
+    Source { url: "mqtt".into(), cadence: Cadence::UNTOLD, spot_devices: vec!["h_spot".parse().unwrap()] }
+}
+
+async fn send(ward: &Arc<Ward>, bed: &Bed, key: &Key, vitals: &Vitals) {
+    let (content, arrived) = (Content::Sealed(Sealed::new(vitals, key, [1; 16])), ward.now().wall);
+    let (topic, payload) = (bed.topic(), Envelope { content, sent: None }.write(bed, Duration::ZERO));
+    let message = Message { topic: topic.as_bytes(), payload: payload.as_bytes(), is_repeat: false, arrived };
+    ward.mqtt().ingest_messages(&[message], &source()).await.unwrap();
+}
+
+#[tokio::test]
+async fn silence_after_one_reading_raises_no_data_except_for_cuffs_and_spot_devices() {
+    let [rate, spo2, systolic, diastolic] = [72.0, 97.0, 120.0, 80.0].map(Some);
+    for (name, values, is_monitor) in [
+        ("set", [rate, spo2, systolic, diastolic], true),
+        ("ecg", [rate, None, None, None], true),
+        ("oximeter", [None, spo2, None, None], true),
+        ("cuff", [rate, None, systolic, diastolic], false),
+        ("spot", [rate, spo2, None, None], false),
+    ] {
+        let (clinic, bed) = (crate::fixtures::Clinic::new().await, Bed::new("h", "w", name).unwrap());
+        let (ward, by) = (&clinic.ward, Actor::program("a test"));
+        let keys =
+            ward.mqtt().change_keys(&[bed.device.to_string()], KeyChange::Provision, &by).await.unwrap();
+        let mut vitals = Vitals { time: Some(ward.now().wall), ..Vitals::default() };
+        vitals.values[..4].copy_from_slice(&values);
+        send(ward, &bed, &keys[&bed.device].key, &vitals).await;
+        for _ in 0..200 {
+            clinic.wait_without_disk(1);
+            ward.monitoring().check_all();
+        }
+        let is_raised =
+            ward.monitoring().alarms().iter().any(|alarm| alarm.condition == ::alarms::Condition::NoData);
+        assert_eq!(is_raised, is_monitor, "{name}");
+    }
+}
 
 #[tokio::test]
 async fn corrupt_device_rows_do_not_block_other_devices() {
@@ -33,7 +71,7 @@ async fn corrupt_device_rows_do_not_block_other_devices() {
             is_repeat: false,
             arrived,
         });
-        ward.mqtt().ingest_messages(&messages, &Source { url: "mqtt".into(), cadence: Cadence::UNTOLD }).await
+        ward.mqtt().ingest_messages(&messages, &source()).await
     };
     send(&before).await.unwrap();
     let damaged = before.mqtt().hospital().devices[&beds[0].device].stored.id;
@@ -62,13 +100,7 @@ async fn new_device_does_not_recreate_an_erased_patient() {
     let (patient, arrived) = (bed.patient.clone(), ward.now().wall);
     ward.store.write(move |ledger| ledger.erase(&patient, arrived)).await.unwrap();
     let vitals = Vitals { values: [Some(70.0); 11], time: Some(arrived), ..Vitals::default() };
-    let content = Content::Sealed(Sealed::new(&vitals, &keys[&bed.device].key, [1; 16]));
-    let (topic, payload) = (bed.topic(), Envelope { content, sent: None }.write(&bed, Duration::ZERO));
-    let message = Message { topic: topic.as_bytes(), payload: payload.as_bytes(), is_repeat: false, arrived };
-    ward.mqtt()
-        .ingest_messages(&[message], &Source { url: "mqtt".into(), cadence: Cadence::UNTOLD })
-        .await
-        .unwrap();
+    send(&ward, &bed, &keys[&bed.device].key, &vitals).await;
     assert_eq!(
         (ward.admissions().people(true).await.unwrap().len(), ward.store.read(|view| view.samples()).await),
         (0, Ok(0))

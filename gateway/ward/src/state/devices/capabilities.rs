@@ -8,8 +8,6 @@ pub struct Capabilities {
     pub reports_pressure: bool,
     /// The source may send single measurements, so a reading counts as a spot reading until a series follows.
     pub may_send_spots: bool,
-    /// The source's format tells spot checks from continuous values, and its adapter reports the latter.
-    pub marks_spots: bool,
     /// The source rejects artefacts itself, so its extreme values are not flagged as doubtful.
     pub validates_values: bool,
     /// The source's link is unauthenticated, so its readings can be forged.
@@ -25,7 +23,6 @@ pub(crate) const WEARABLE: Capabilities = Capabilities {
     detects_contact: true,
     reports_pressure: false,
     may_send_spots: false,
-    marks_spots: false,
     validates_values: false,
     has_insecure_link: false,
     sends_waveforms: true,
@@ -45,5 +42,5 @@ pub(crate) const MQTT_MONITOR: Capabilities = Capabilities {
     ..WEARABLE
 };
 pub(crate) const HL7_MONITOR: Capabilities =
-    Capabilities { uses_broker: false, uses_hl7: true, marks_spots: true, ..MQTT_MONITOR };
+    Capabilities { uses_broker: false, uses_hl7: true, ..MQTT_MONITOR };
 pub(crate) const SINGLE_READINGS: Capabilities = Capabilities { uses_broker: false, ..MQTT_MONITOR };

@@ -26,8 +26,6 @@ use crate::state::{context::Context, devices::capabilities::Capabilities};
 /// How long a spot reading counts towards NEWS2 and is checked against changed limits. After that it is only the last
 /// known value.
 pub(super) const SCORED_FOR: Duration = Duration::from_secs(4 * 3_600);
-/// Staff cannot repeat a spot check faster than this.
-const SHORTEST_RECHECK: Duration = Duration::from_secs(30);
 /// How far a device's clock may be ahead of the gateway's.
 const CLOCK_TOLERANCE: Duration = Duration::from_mins(5);
 
@@ -110,7 +108,7 @@ impl Spots {
     pub(super) fn add(
         &mut self,
         device: DeviceId,
-        Capabilities { may_send_spots, marks_spots, .. }: Capabilities,
+        Capabilities { may_send_spots, .. }: Capabilities,
         sample: &Sample,
         taken: UnixMillis,
         watch: &SignEvaluator,
@@ -128,11 +126,7 @@ impl Spots {
         }
         // A device for spot checks has no ECG beside its oximeter.
         let has = |known: KnownQuantity| sample.quantities.iter().any(|one| one.code == known.code);
-        let is_monitor = has(KnownQuantity::HEART_RATE) && has(KnownQuantity::PULSE_RATE)
-            || !marks_spots
-                && has(KnownQuantity::HEART_RATE)
-                && has(KnownQuantity::SPO2)
-                && !self.may_be_spot_check(device, has_pressure(), taken);
+        let is_monitor = has(KnownQuantity::HEART_RATE) && has(KnownQuantity::PULSE_RATE);
         let (mut has_changed, mut only_spots) = (false, is_monitor.then_some(false));
         for quantity in &sample.quantities {
             let Some((sign, _)) = Sign::measured(quantity) else {
@@ -178,15 +172,6 @@ impl Spots {
             _ => return has_changed,
         }
         true
-    }
-
-    /// Whether an unmarked heart rate and SpO2 may be a spot check. In doubt they are a monitor's, whose failure must raise
-    /// an alarm.
-    fn may_be_spot_check(&self, device: DeviceId, has_cuff: bool, taken: UnixMillis) -> bool {
-        let is_repeated = self.newest.get(&Sign::SpO2).is_some_and(|last| {
-            last.device == device && last.taken < taken && taken.since(last.taken) < SHORTEST_RECHECK
-        });
-        (has_cuff || self.is_spot_device(device)) && !is_repeated
     }
 
     /// Whether a cuff pressure that alarms or scores is so recent that an arterial line does not replace it.

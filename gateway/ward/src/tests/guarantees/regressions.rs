@@ -134,18 +134,17 @@ async fn single_low_spo2_followed_by_no_data_raises_an_alarm() {
 }
 
 #[tokio::test]
-async fn mqtt_monitor_that_fails_at_once_raises_no_data_until_staff_stop_monitoring() {
-    for (readings, pressure) in [(1, vec![]), (2, cuff(120, 80))] {
-        let mut scene = Scene::silent().await;
-        scene.ward.state().devices.register([BODY], MQTT_MONITOR);
-        scene.run(readings, &[without(RESP), pressure].concat());
-        scene.run(200, &[]);
-        assert_eq!(scene.call()["condition"], "no_data");
-        scene.ward.monitoring().unmonitor(&id("P001"), ::alarms::Sign::SpO2, &by()).await.unwrap();
-        scene.run(1, &without(RESP));
-        scene.run(200, &[]);
-        assert_eq!(scene.bed().await["without"], "spot_only");
-    }
+async fn continuous_monitor_that_fails_at_once_raises_no_data_until_staff_stop_monitoring() {
+    let mut scene = Scene::silent().await;
+    scene.ward.state().devices.register([BODY], MQTT_MONITOR);
+    scene.ward.state().monitor.expect_continuous(&id("P001"), BODY);
+    scene.run(1, &without(RESP));
+    scene.run(200, &[]);
+    assert_eq!(scene.call()["condition"], "no_data");
+    scene.ward.monitoring().unmonitor(&id("P001"), ::alarms::Sign::SpO2, &by()).await.unwrap();
+    scene.run(1, &without(RESP));
+    scene.run(200, &[]);
+    assert_eq!(scene.bed().await["without"], "spot_only");
 }
 
 #[tokio::test]
