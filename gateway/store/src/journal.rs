@@ -211,8 +211,9 @@ impl WriteTx<'_> {
     /// [`StoreError::Damaged`].
     pub fn note_late(&self, event: &JournalEvent, at: UnixMillis) -> Result<()> {
         if let JournalEvent::Session { session, .. } = event {
+            // `instr` avoids parsing every row's JSON.
             let lately = "SELECT 1 FROM journal WHERE doctor = ?1 AND n > (SELECT max(n) FROM journal) - 1000
-                          AND happening ->> 'session' = ?2 LIMIT 1";
+                          AND instr(happening, ?2) AND happening ->> 'session' = ?2 LIMIT 1";
             if self.exists(lately, params![Text(self.doctor), Text(session)])? {
                 return Ok(());
             }
