@@ -62,6 +62,11 @@ export async function testAgain() {
   await report();
 }
 
+/** Replaces the subscription after pairing. The first login reports it: until then, the gateway rejects this phone's statements. */
+export function renewAfterPairing() {
+  return checked = checked.then(unsubscribe).then(async () => update({ notifications: await status() }));
+}
+
 export function begin() {
   listen(async (effect) => {
     if (effect.do === "logged_in") await refreshPortal().then(report);

@@ -6,7 +6,7 @@ import { h } from "./dom.js";
 import { mustInstall, persist } from "./installation.js";
 import { act, restart } from "./lifecycle.js";
 import { go, goHome } from "./navigation.js";
-import { testAgain } from "./notifications.js";
+import { renewAfterPairing } from "./notifications.js";
 import { languageButtons } from "./screen-settings.js";
 import { state, update } from "./state.js";
 import * as storage from "./storage.js";
@@ -55,7 +55,7 @@ async function finish(problem) {
   if (state.portal?.vapid) go("notifications");
   persist();
   // The phone may have been another patient's, whose notifications must stop.
-  await testAgain();
+  await renewAfterPairing();
 }
 
 function installScreen() {

@@ -131,7 +131,7 @@ export async function openPage(opened, options, pageErrors) {
   page.on("pageerror", (error) => pageErrors.push(error.message));
   page.on("console", (message) => {
     // Ignore the expected errors: 401 before sign-in, and connection failures after a gateway stops.
-    if (message.type() === "error" && !/401|ERR_CONNECTION|ERR_NETWORK|ERR_INCOMPLETE|ERR_EMPTY/.test(message.text())) pageErrors.push(message.text());
+    if (message.type() === "error" && !/401|ERR_CONNECTION|ERR_NETWORK|ERR_INCOMPLETE|ERR_EMPTY/.test(message.text())) pageErrors.push(`${message.text()} (${message.location().url})`);
   });
   return page;
 }
