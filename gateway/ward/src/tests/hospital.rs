@@ -30,7 +30,7 @@ async fn silence_after_one_reading_raises_no_data_except_for_cuffs_and_spot_devi
         ("cuff", [rate, None, systolic, diastolic], false),
         ("spot", [rate, spo2, None, None], false),
     ] {
-        let (clinic, bed) = (crate::fixtures::Clinic::new().await, Bed::new("h", "w", name).unwrap());
+        let (clinic, bed) = (fixtures::Clinic::new().await, Bed::new("h", "w", name).unwrap());
         let (ward, by) = (&clinic.ward, Actor::program("a test"));
         let keys =
             ward.mqtt().change_keys(&[bed.device.to_string()], KeyChange::Provision, &by).await.unwrap();
