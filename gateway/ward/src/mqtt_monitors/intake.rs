@@ -206,9 +206,8 @@ impl MqttService<'_> {
         let method = if opened.is_protected() { Method::MONITOR } else { Method::INSECURE_LINK };
         let quantities = opened.vitals.quantities(method, score);
         let has = |known: &KnownQuantity| quantities.iter().any(|one| one.code == known.code);
-        // A cuff reports a pulse with its pressure.
-        let is_monitor =
-            has(&KnownQuantity::SPO2) || has(&KnownQuantity::HEART_RATE) && !has(&KnownQuantity::SYSTOLIC);
+        // A cuff's pulse looks like an ECG's heart rate, so only the setting can exempt it.
+        let is_monitor = has(&KnownQuantity::SPO2) || has(&KnownQuantity::HEART_RATE);
         if is_monitor && !source.spot_devices.contains(&opened.bed.device) {
             session.feed.expect_continuous();
         }

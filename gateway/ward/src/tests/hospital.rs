@@ -27,7 +27,8 @@ async fn silence_after_one_reading_raises_no_data_except_for_cuffs_and_spot_devi
         ("set", [rate, spo2, systolic, diastolic], true),
         ("ecg", [rate, None, None, None], true),
         ("oximeter", [None, spo2, None, None], true),
-        ("cuff", [rate, None, systolic, diastolic], false),
+        ("nibp", [rate, None, systolic, diastolic], true),
+        ("cuff", [None, None, systolic, diastolic], false),
         ("spot", [rate, spo2, None, None], false),
     ] {
         let (clinic, bed) = (fixtures::Clinic::new().await, Bed::new("h", "w", name).unwrap());
