@@ -12,7 +12,7 @@ use gateway_model::{
     view,
     view::{AlarmView, PatientView},
 };
-use host::clock::{SystemTimeSource, TimeSource};
+use host::clock::TimeSource;
 use protocol::{cadence::Cadence, reading::Reason, status::Battery, vitals::Quantity};
 
 use super::{
@@ -26,16 +26,16 @@ use crate::{
     },
 };
 
-/// The system clock plus an offset that tests can advance, in seconds.
-#[derive(Debug, Default)]
-struct OffsetClock(AtomicU64);
+/// A clock that moves only when a test advances it, in seconds.
+#[derive(Debug)]
+struct ManualClock(AtomicU64, UnixMillis);
 
-impl TimeSource for OffsetClock {
+impl TimeSource for ManualClock {
     fn age(&self) -> Duration {
-        SystemTimeSource.age() + Duration::from_secs(self.0.load(Ordering::Relaxed))
+        Duration::from_secs(self.0.load(Ordering::Relaxed))
     }
     fn wall(&self) -> UnixMillis {
-        SystemTimeSource.wall() + Duration::from_secs(self.0.load(Ordering::Relaxed))
+        self.1 + self.age()
     }
 }
 
@@ -52,7 +52,7 @@ pub(super) type TestReading = (KnownQuantity, Result<i32, Reason>);
 /// A test ward with patient P001 and one connected wearable.
 pub(super) struct Bed {
     pub(super) ward: Arc<Ward>,
-    time: &'static OffsetClock,
+    time: &'static ManualClock,
     seq: u64,
     _folder: tempfile::TempDir,
     pub(super) session: ClientSession,
@@ -61,8 +61,8 @@ pub(super) struct Bed {
 impl Bed {
     pub(super) async fn new() -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let time: &OffsetClock = Box::leak(Box::default());
         let first = started(folder.path()).await;
+        let time = &*Box::leak(Box::new(ManualClock(AtomicU64::new(0), first.now().wall)));
         let ward = Ward::new(Arc::clone(&first.identity), first.store.clone(), Clock::start_by(time));
         admit_patient(&ward, "A").await;
         let session = admitted(&ward, "ABC-DEF-GH2").await;
