@@ -38,10 +38,12 @@ const NONCE: usize = 12;
 /// The zstd level. Samples are highly repetitive, so higher levels gain little.
 const LEVEL: i32 = 3;
 pub(crate) const HOUR: u64 = 3_600_000;
-/// Limits the memory and time needed to write one sample file. The cost is the buffered bytes plus `ROW` for each row
-/// of the `hours` table. Only a malicious device reaches it with fewer than 100 000 samples.
+/// Limits the memory and time needed to write one sample file. The cost is the buffered bytes plus `ROW` for each hour
+/// of a block beyond `FREE_HOURS`.
 const MAX_FILE_COST: usize = 64 << 20;
 const ROW: usize = 16 << 10;
+/// Live samples span up to two hours in a file. If these had a cost, one sample from each of many devices would fill it.
+const FREE_HOURS: usize = 2;
 /// The bytes of each block that are buffered without compression.
 const UNCOMPRESSED: usize = 2 << 10;
 
@@ -161,7 +163,7 @@ impl Packer {
             let hour = taken(sample, piece.switched_on, piece.received).0 / HOUR;
             let is_new = group.hours.insert(hour);
             group.measured.add(hour, sample);
-            self.weight += usize::from(is_new) * ROW;
+            self.weight += usize::from(is_new && group.hours.len() > FREE_HOURS) * ROW;
         }
         // Sources without a login have no hash chain, so their next piece has no link to omit.
         let is_chained = piece.previous != Some([0; 32]);

@@ -16,7 +16,7 @@ use rusqlite::{Connection, StatementStatus};
 
 use super::{
     Store, StoreError, WriteTx,
-    blocks::Packer,
+    blocks::{HOUR, Packer},
     maintenance::{COUNT_RECENT, DELETE_PACKED},
     piece::{Head, Piece},
     retention::RetentionPolicy,
@@ -89,10 +89,8 @@ async fn store_thread_panic_is_detected() {
     store.close().await;
 }
 
-#[tokio::test]
-async fn hold_placed_during_pruning_preserves_all_samples() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = open(folder.path());
+/// Two samples that a device took at these times.
+fn piece(device: u128, times: [u64; 2]) -> Piece<'static> {
     let sample = |n| Sample {
         seq: Seq(n),
         boot: BootId(1),
@@ -100,9 +98,9 @@ async fn hold_placed_during_pruning_preserves_all_samples() {
         simulated: true,
         quantities: Vec::new(),
     };
-    let piece = Piece {
-        head: Head::new(2, 0, [UnixMillis(1), UnixMillis(2)].into_iter()),
-        device: DeviceId::from_random([1; 16]),
+    Piece {
+        head: Head::new(2, 0, times.map(UnixMillis).into_iter()),
+        device: DeviceId::from_bytes(device.to_be_bytes()),
         patient: "P001".parse().unwrap(),
         series: 0,
         received: UnixMillis(2),
@@ -111,11 +109,26 @@ async fn hold_placed_during_pruning_preserves_all_samples() {
         place: (0, 2),
         repeated: 0,
         previous: Some([0; 32]),
-        samples: vec![sample(1), sample(2)].into(),
-    };
+        samples: times.map(sample).to_vec().into(),
+    }
+}
+
+#[test]
+fn many_live_devices_do_not_fill_a_file_but_scattered_times_do() {
+    let mut packer = Packer::default();
+    (0..10_000).for_each(|device| packer.add(piece(device, [HOUR - 1, HOUR])).unwrap());
+    assert!(!packer.is_full());
+    (0..5_000).for_each(|hour| packer.add(piece(0, [hour * HOUR, hour * HOUR + 1])).unwrap());
+    assert!(packer.is_full());
+}
+
+#[tokio::test]
+async fn hold_placed_during_pruning_preserves_all_samples() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = open(folder.path());
     let write = move |ledger: &WriteTx<'_>| {
         let mut packer = Packer::default();
-        packer.add(piece)?;
+        packer.add(piece(1, [1, 2]))?;
         ledger.register_file(&packer.write(ledger)?.unwrap())
     };
     store.write(write).await.unwrap();
