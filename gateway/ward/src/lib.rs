@@ -228,6 +228,11 @@ impl Ward {
         self.events.subscribe_to_journal()
     }
 
+    /// Signals the events that need an immediate backup. Unlike a subscription, it cannot lag behind routine events.
+    pub fn watch_urgent_changes(&self) -> tokio::sync::watch::Receiver<()> {
+        self.events.backup_needed.subscribe()
+    }
+
     /// Waits for the first matching journal event published after this call.
     pub fn next_journal_event(
         &self,

@@ -36,7 +36,7 @@ use host::{entropy::system_rng, exit::ExitError, lock};
 use protocol::time::{Monotonic, UnixMillis};
 use thiserror::Error;
 use tokio::{
-    sync::{Notify, broadcast::error::RecvError, oneshot, watch},
+    sync::{Notify, oneshot, watch},
     time::MissedTickBehavior,
 };
 
@@ -195,20 +195,15 @@ impl Backup {
         lock(&self.state)
     }
 
-    /// Runs scheduled backups and checks for as long as the ward exists.
+    /// Runs scheduled backups and checks until it is cancelled.
     pub async fn run(&self) {
-        let mut events = self.ward.subscribe_to_journal();
+        let mut urgent = self.ward.watch_urgent_changes();
         let mut damaged = self.store.damaged_files().watch();
         let mut tick = tokio::time::interval(TICK);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
-                happened = events.recv() => match happened {
-                    Ok(happened) if !happened.needs_backup_now() => {}
-                    // Missed events may have included an urgent change.
-                    Ok(_) | Err(RecvError::Lagged(_)) => self.mark_changed(),
-                    Err(RecvError::Closed) => return,
-                },
+                Ok(()) = urgent.changed() => self.mark_changed(),
                 // A backup run also repairs the gateway's sample files.
                 Ok(()) = damaged.changed() => self.mark_changed(),
                 () = self.wake.notified() => {}

@@ -1,6 +1,10 @@
 //! Backup tests, using a manual clock and directories that disappear like unplugged disks.
 
-use std::{fs, sync::atomic::AtomicU64};
+use std::{
+    fs,
+    sync::atomic::AtomicU64,
+    task::{Context, Waker},
+};
 
 use crypto::{Secret, purpose};
 use gateway_model::settings::DATABASE;
@@ -469,4 +473,21 @@ async fn backup_completes_while_the_gateways_writes_are_stalled() {
     assert_eq!(fs::read(stick.path().join("vitalward-D001/samples/1")).unwrap(), b"an hour");
     assert_eq!(gateway.backup.view().copies, 1);
     assert!(gateway.backup.state().changed.is_some(), "a later run copies the queued event");
+}
+
+#[tokio::test]
+async fn flood_of_routine_events_neither_starts_a_backup_nor_hides_an_urgent_change() {
+    let gateway = Gateway::new().await;
+    let (backup, mut running) = (&gateway.backup, Box::pin(gateway.backup.run()));
+    let mut is_due_after_flood = || {
+        (0..5_000).for_each(|_| backup.ward.publish(JournalEvent::Backup { step: BackupStep::Works {} }));
+        let mut unlimited = pin!(tokio::task::unconstrained(&mut running));
+        assert!(unlimited.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+        backup.state().changed.is_some()
+    };
+    assert!(!is_due_after_flood(), "the first poll subscribes");
+    assert!(!is_due_after_flood());
+    let (step, by) = (gateway_model::journal::StaffStep::Removed {}, Actor::program("a test"));
+    backup.ward.publish(JournalEvent::Staff { step, who: "Ann".into(), by });
+    assert!(is_due_after_flood());
 }

@@ -1,7 +1,7 @@
 //! Delivery of events to subscribers. It never blocks, so it may be used under the ward's lock.
 
 use gateway_model::{event::WardEvent, journal::JournalEvent};
-use tokio::sync::{Mutex, Notify, broadcast};
+use tokio::sync::{Mutex, Notify, broadcast, watch};
 
 /// Number of events by which a slow subscriber may lag before it loses some.
 const CAPACITY: usize = 4_096;
@@ -10,6 +10,8 @@ const CAPACITY: usize = 4_096;
 pub(crate) struct EventBus {
     all: broadcast::Sender<WardEvent>,
     journal_only: broadcast::Sender<JournalEvent>,
+    /// Signals the events that need an immediate backup.
+    pub(crate) backup_needed: watch::Sender<()>,
     /// Notified when the journal queue has new entries.
     pub(crate) queued: Notify,
     /// Notified when the journal queue becomes empty.
@@ -23,6 +25,7 @@ impl Default for EventBus {
         Self {
             all: broadcast::Sender::new(CAPACITY),
             journal_only: broadcast::Sender::new(CAPACITY),
+            backup_needed: watch::Sender::default(),
             queued: Notify::new(),
             drained: Notify::new(),
             writing: Mutex::default(),
@@ -36,6 +39,9 @@ impl EventBus {
         // Sending fails only if there is no subscriber.
         if let WardEvent::Happened(journal_event) = &event {
             self.journal_only.send(journal_event.clone()).ok();
+            if journal_event.needs_backup_now() {
+                self.backup_needed.send_replace(());
+            }
         }
         self.all.send(event).ok();
     }
