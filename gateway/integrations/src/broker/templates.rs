@@ -58,7 +58,7 @@ autosave_interval 60
 persistent_client_expiration 30d
 max_queued_messages 1000000
 max_queued_bytes 1000000000
-max_inflight_messages 2000
+max_inflight_messages 4000
 
 # This machine. Not ::1, which would keep mosquitto from starting where IPv6 is off; clients of `localhost` try both.
 listener {port} 127.0.0.1

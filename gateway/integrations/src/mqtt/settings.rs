@@ -298,3 +298,17 @@ fn matches_device_topics(filter: &str) -> bool {
         && (length.is_eq() || length.is_lt() && filter.ends_with('#'))
         && levels.zip(wanted).all(fits)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn spot_devices_reach_the_subscription() {
+        let section = serde_json::json!({
+            "broker": "mqtt://127.0.0.1", "allow_plain": true, "subscribe": ALL_TOPICS, "spot_devices": ["h_cuff"],
+        });
+        let brokers = Brokers::of(&[serde_json::from_value(section).unwrap()]).unwrap();
+        assert_eq!(brokers.subscriptions[0].source.spot_devices, ["h_cuff".parse().unwrap()]);
+    }
+}

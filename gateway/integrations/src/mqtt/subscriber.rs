@@ -22,8 +22,9 @@ use super::{
     settings::Subscription,
 };
 
-/// Maximum messages per commit.
-const MAX_BATCH_MESSAGES: usize = 500;
+/// Limits of a batch. In a large one, more devices share each database page that is rewritten.
+const MAX_BATCH_MESSAGES: usize = 4_000;
+const MAX_BATCH_BYTES: usize = 8 << 20;
 const BATCH_WINDOW: Duration = Duration::from_millis(100);
 /// The smallest in-flight window (limit on unacknowledged messages) that brokers use. Once a batch has this many
 /// messages, a short pause may mean that the broker is waiting for acknowledgements.
@@ -158,10 +159,11 @@ impl Subscriber {
         // Yield, so that a flood of messages cannot monopolise this thread.
         tokio::task::yield_now().await;
         let (mut batch, mut next) = (Batch::new(), link.next().await?);
-        let end = Instant::now() + BATCH_WINDOW;
+        let (end, mut bytes) = (Instant::now() + BATCH_WINDOW, 0);
         while let Some(message) = next {
+            bytes += message.topic.len() + message.payload.len();
             batch.push((message, self.ward.now().wall));
-            if batch.len() >= MAX_BATCH_MESSAGES {
+            if batch.len() >= MAX_BATCH_MESSAGES || bytes >= MAX_BATCH_BYTES {
                 return Ok((batch, false));
             }
             let until = if batch.len() < SMALLEST_WINDOW { end } else { end.min(Instant::now() + SILENCE) };

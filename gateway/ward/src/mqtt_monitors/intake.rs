@@ -1,9 +1,9 @@
 //! Turns MQTT monitor readings into samples, which are scored, displayed and evaluated immediately. Samples are
 //! committed together with their replay markers, so a message redelivered after a crash is stored only once.
 
-use std::{collections::BTreeMap, mem, time::Duration};
+use std::{collections::BTreeMap, iter, mem, time::Duration};
 
-use futures_util::future::join_all;
+use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
 use gateway_model::settings::Profile;
 use gateway_store::{WriteTx, hospital::ReplayWindowUpdate};
 use hospital::{Bed, Refusal, envelope::Content, score, score::Score};
@@ -14,7 +14,7 @@ use protocol::{
     time::UnixMillis,
     vitals::{KnownQuantity, Sample},
 };
-use tokio::time::sleep;
+use tokio::{task::yield_now, time::sleep};
 
 use super::{Device, Message, MqttMonitors, Source, assignment::Session, decryption::ValidatedReading};
 use crate::{
@@ -24,6 +24,9 @@ use crate::{
 
 /// How long a write waits so that the samples of all devices can share one commit.
 const GROUP_COMMIT_DELAY: Duration = Duration::from_millis(2);
+
+/// Messages that are processed before other tasks get a turn.
+const SLICE: usize = 64;
 
 /// One device's samples that are waiting to be stored.
 struct Unsaved {
@@ -44,8 +47,11 @@ impl MqttService<'_> {
     /// # Errors
     /// Fails if the gateway is stopping or the store fails. No message may be acknowledged then.
     pub async fn ingest_messages(self, messages: &[Message<'_>], source: &Source) -> Result<Duration, Fault> {
-        let opened: Vec<ValidatedReading> =
-            messages.iter().filter_map(|message| self.open_and_count(message)).collect();
+        let mut opened = Vec::new();
+        for slice in messages.chunks(SLICE) {
+            opened.extend(slice.iter().filter_map(|message| self.open_and_count(message)));
+            yield_now().await;
+        }
         let mut ages: Vec<Duration> = opened.iter().map(ValidatedReading::age).collect();
         ages.sort_unstable();
         let Some(&median) = ages.get(ages.len() / 2) else { return Ok(Duration::ZERO) };
@@ -57,9 +63,45 @@ impl MqttService<'_> {
             sleep(RETRY).await;
         }
         let damaged = self.open_sessions(&opened, source).await?;
-        let mut unsaved = ByDevice::new();
-        let mut is_whole = true;
-        for opened in opened {
+        // In the order of the store's table of devices, each commit rewrites only a few of its pages.
+        opened.sort_by_cached_key(|opened| {
+            self.hospital().devices.get(&opened.bed.device).map(|one| one.stored.id)
+        });
+        let (mut opened, mut is_whole) = (opened.into_iter().peekable(), true);
+        let (mut saving, mut saved) = (FuturesUnordered::new(), Vec::new());
+        loop {
+            let mut slice: Vec<_> = opened.by_ref().take(SLICE).collect();
+            let Some(last) = slice.last().map(|last| last.bed.device.clone()) else { break };
+            // Each device has one write, which keeps its samples in order.
+            slice.extend(iter::from_fn(|| opened.next_if(|next| next.bed.device == last)));
+            let (unsaved, is_taken) = self.ingest_slice(slice, source, &damaged);
+            is_whole &= is_taken;
+            saving.extend(
+                unsaved.into_iter().map(|((id, name), unsaved)| self.save_readings(id, name, unsaved)),
+            );
+            // Start the writes without waiting for them, so that the next slice is evaluated in the meantime.
+            saved.extend(iter::from_fn(|| saving.next().now_or_never()?));
+            yield_now().await;
+        }
+        while let Some(is_saved) = saving.next().await {
+            saved.push(is_saved);
+        }
+        if saved.contains(&false) {
+            // Check whether the whole store is down. If so, fail the batch instead of dropping one device's messages.
+            self.ward.store.write(|_| Ok(())).await?;
+        }
+        if is_whole { Ok(median) } else { Err(Fault::DeniedBusy) }
+    }
+
+    /// Evaluates readings. Returns the samples to store, and false if a message must be delivered again.
+    fn ingest_slice(
+        self,
+        slice: Vec<ValidatedReading>,
+        source: &Source,
+        damaged: &[WearableName],
+    ) -> (ByDevice, bool) {
+        let (mut unsaved, mut is_whole) = (ByDevice::new(), true);
+        for opened in slice {
             let hospital = &mut *self.hospital();
             match self.ingest_reading(hospital, &opened, source, &mut unsaved) {
                 Ok(()) => {}
@@ -76,12 +118,7 @@ impl MqttService<'_> {
                 Err(why) => hospital.drop_message(Some(opened.bed.device), why, self.ward.now().mono),
             }
         }
-        let saved = unsaved.into_iter().map(|((id, name), unsaved)| self.save_readings(id, name, unsaved));
-        if join_all(saved).await.contains(&false) {
-            // Check whether the whole store is down. If so, fail the batch instead of dropping one device's messages.
-            self.ward.store.write(|_| Ok(())).await?;
-        }
-        if is_whole { Ok(median) } else { Err(Fault::DeniedBusy) }
+        (unsaved, is_whole)
     }
 
     /// Displays and evaluates new messages that are still behind a backlog at the broker. They are stored and counted

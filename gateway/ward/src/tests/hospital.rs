@@ -1,9 +1,10 @@
-//! Tests of MQTT monitor messages: spot checks, a corrupt store and an erased patient.
+//! Tests of MQTT monitor messages: spot checks, large batches, a corrupt store and an erased patient.
 
 use ::hospital::{
     Bed, Envelope, Key, Refusal, Vitals,
     envelope::{Content, Sealed},
 };
+use futures_util::FutureExt;
 use protocol::cadence::Cadence;
 
 use super::*;
@@ -45,6 +46,46 @@ async fn silence_after_one_reading_raises_no_data_except_for_cuffs_and_spot_devi
         let is_raised =
             ward.monitoring().alarms().iter().any(|alarm| alarm.condition == ::alarms::Condition::NoData);
         assert_eq!(is_raised, is_monitor, "{name}");
+    }
+}
+
+#[tokio::test]
+async fn large_batch_is_evaluated_while_the_disk_stalls_and_then_stored_in_order() {
+    let (clinic, beds) =
+        (fixtures::Clinic::new().await, ["a", "b", "c"].map(|name| Bed::new("h", "w", name).unwrap()));
+    let (ward, names) = (&clinic.ward, beds.each_ref().map(|bed| bed.device.to_string()));
+    let keys = ward.mqtt().change_keys(&names, KeyChange::Provision, &fixtures::by()).await.unwrap();
+    let vitals = || Vitals { values: [Some(70.0); 11], time: Some(ward.now().wall), ..Vitals::default() };
+    for bed in &beds {
+        send(ward, bed, &keys[&bed.device].key, &vitals()).await;
+    }
+    let (mut sent, mut times) = (Vec::new(), vec![vitals().time]);
+    for nonce in 2..=50 {
+        clinic.wait_without_disk(1);
+        times.push(vitals().time);
+        sent.extend(beds.iter().map(|bed| {
+            let content = Content::Sealed(Sealed::new(&vitals(), &keys[&bed.device].key, [nonce; 16]));
+            (bed.topic(), Envelope { content, sent: None }.write(bed, Duration::ZERO), ward.now().wall)
+        }));
+    }
+    let messages = Vec::from_iter(sent.iter().map(|(topic, payload, arrived)| Message {
+        topic: topic.as_bytes(),
+        payload: payload.as_bytes(),
+        is_repeat: false,
+        arrived: *arrived,
+    }));
+    let (held, source) = (fixtures::hold_disk(ward).await, source());
+    let mut ingesting = Box::pin(ward.mqtt().ingest_messages(&messages, &source));
+    for _ in 0..100 {
+        assert!(ingesting.as_mut().now_or_never().is_none(), "nothing is acknowledged before its commit");
+    }
+    assert!(ward.mqtt().hospital().devices.values().all(|device| device.heard.taken == 50));
+    drop(held);
+    ingesting.await.unwrap();
+    let stored = ward.store.list(|view| view.outbox_after(0, 999)).await.unwrap();
+    for bed in &beds {
+        let own = stored.iter().filter(|one| one.patient == bed.patient);
+        assert_eq!(Vec::from_iter(own.map(|one| one.sample.taken.wall)), times);
     }
 }
 
