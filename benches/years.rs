@@ -3,6 +3,7 @@
 //! ```text
 //! cargo bench -p benches --bench years               an hour of 20 wearables, then a month of one; a few minutes
 //! cargo bench -p benches --bench years -- --year     a year of one wearable: 31 million samples, 2 GB of disk
+//! cargo bench -p benches --bench years -- --sizing   disk space per sample, by number of wearables
 //! cargo bench -p benches --bench years -- --test     smoke test
 //! ```
 
@@ -16,6 +17,15 @@ use benches::{
 
 fn main() {
     let has = |flag: &str| std::env::args().any(|argument| argument == flag);
+    if has("--sizing") {
+        for wearables in [30, 1_000, 5_000] {
+            println!(
+                "{wearables} wearables: {} bytes per sample",
+                long_term_storage::bytes_per_sample(wearables)
+            );
+        }
+        return;
+    }
     let size = if has("--test") {
         Size { wearables: 3, seconds: 20, days: 0 }
     } else {

@@ -23,7 +23,7 @@ pub fn measure(beds: u8, hours: u64) -> String {
     let (program, ward, count) =
         (load::gateway(), generate_history(beds, hours), u64::from(beds) * hours * 3_600);
     let before = cpu_time();
-    let read = (1..=beds).map(|bed| ward.runtime.block_on(read(ward.store(), patient(bed))));
+    let read = (1..=beds).map(|bed| ward.runtime.block_on(read(ward.store(), patient(bed.into()))));
     assert_eq!(read.sum::<u64>(), count);
     let reading = cpu_time().saturating_sub(before).as_secs_f64();
     let mut text = format!(

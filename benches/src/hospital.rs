@@ -67,7 +67,7 @@ fn measure_baseline(runtime: &Runtime, folder: &Path, commits: u32, clock: Clock
 /// key, which makes them the most expensive kind to reject.
 async fn send(login: &BrokerSettings, devices: &[(Bed, Key)], wrong: u32, seconds: u32, clock: Clock) {
     let (mut link, mut rng) =
-        (Link::open(login, "devices", None).await.unwrap(), ChaCha8Rng::seed_from_u64(2));
+        (Link::open(login, "devices", None).await.unwrap(), ChaCha8Rng::seed_from_u64(clock.now().wall.0));
     let mut payload = |bed: &Bed, key: &Key| {
         let sealed = Sealed::new(&vitals(&mut rng, clock), key, *Key::random(&mut rng).expose());
         Envelope { content: Content::Sealed(sealed), sent: Some(clock.now().wall) }.write(bed, Duration::ZERO)
@@ -113,7 +113,7 @@ pub fn measure(count: u32, wrong: u32, seconds: u32) -> String {
     let mut rng = ChaCha8Rng::seed_from_u64(3);
     let device =
         |n| (Bed::new("hospital_1", "ward_1", &format!("patient_{n}")).unwrap(), Key::random(&mut rng));
-    let (devices, readings): (Vec<_>, _) = ((0..count).map(device).collect(), count * seconds);
+    let (devices, readings): (Vec<_>, _) = ((0..count).map(device).collect(), count * (seconds + 1));
     let login = BrokerSettings {
         broker: format!("mqtts://127.0.0.1:{}", broker.port),
         ca: Some(folder.join("ca.crt")),
@@ -124,16 +124,24 @@ pub fn measure(count: u32, wrong: u32, seconds: u32) -> String {
     let gateway = runtime.block_on(Gateway::start(&config, clock)).unwrap();
     broker.wait_for_log(ALL_TOPICS);
 
-    let (before, began) = (Clinic::cpu_time(), clock.elapsed());
+    let before = Clinic::cpu_time();
     let (took, after) = Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
-        send(&login, &devices, wrong, seconds, clock).await;
-        let (sent, mut control) = (clock.elapsed(), Client::connect(&config.data_dir).await.unwrap());
         // A status request reads every device from the database, so it waits until all readings have been taken.
         let taken =
             || gateway.ward().mqtt().hospital().devices.values().map(|one| one.heard.decrypted).sum::<u64>();
-        while taken() < readings.into() && clock.elapsed() - sent < DRAIN_TIMEOUT {
-            sleep(Duration::from_millis(200)).await;
-        }
+        let until_taken = async |readings: u32| {
+            let since = clock.elapsed();
+            while taken() < readings.into() && clock.elapsed() - since < DRAIN_TIMEOUT {
+                sleep(Duration::from_millis(200)).await;
+            }
+        };
+        // Each monitor's first reading admits its patient. That counts as CPU time, but not as backlog.
+        send(&login, &devices, 0, 1, clock).await;
+        until_taken(count).await;
+        let began = clock.elapsed();
+        send(&login, &devices, wrong, seconds, clock).await;
+        let (sent, mut control) = (clock.elapsed(), Client::connect(&config.data_dir).await.unwrap());
+        until_taken(readings).await;
         loop {
             let status: Status = control.ask(&Request::Status {}).await.unwrap();
             let dropped: u64 = status.hospital.unwrap().dropped.iter().map(|dropped| dropped.count).sum();
@@ -154,7 +162,7 @@ pub fn measure(count: u32, wrong: u32, seconds: u32) -> String {
     runtime.block_on(gateway.stop());
     format!(
         "| {count} | {:.0} | {:.0} | all {readings} | {:.1} s | {:.1?} | {bare:.1?} | {:.1} | {:.2} |",
-        f64::from(readings) / took.as_secs_f64(),
+        f64::from(count * seconds) / took.as_secs_f64(),
         f64::from(wrong * seconds) / took.as_secs_f64(),
         after.as_secs_f64(),
         cpu / readings,

@@ -23,7 +23,7 @@ const SECONDS_PER_TRANSACTION: u64 = 60;
 pub fn measure(beds: u8, hours: u64) -> String {
     let ward = generate_history(beds, hours);
     let store = ward.store();
-    let patients = || (1..=beds).map(patient);
+    let patients = || (1..=beds.into()).map(patient);
     let timed = |work: &dyn Fn()| {
         let (clock, cpu) = (Clock::start(), cpu_time());
         let begin = clock.now().mono;
@@ -82,7 +82,7 @@ async fn preview_limits(store: Store, patient: PatientId) -> Duration {
 
 /// Generates `hours` of history at one sample per second for each bed, compacted into files.
 pub(crate) fn generate_history(beds: u8, hours: u64) -> Ward {
-    let mut ward = Ward::new(beds);
+    let mut ward = Ward::new(beds.into());
     for hour in 0..hours {
         for begin in
             (hour * HOUR..(hour + 1) * HOUR).step_by(usize::try_from(SECONDS_PER_TRANSACTION).unwrap())

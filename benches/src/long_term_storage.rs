@@ -16,7 +16,10 @@ use protocol::{
     time::UnixMillis,
     vitals::{Quantity, Sample, SampleTime, VitalsBatch},
 };
-use rand_chacha::{ChaCha20Rng, rand_core::SeedableRng};
+use rand_chacha::{
+    ChaCha20Rng,
+    rand_core::{Rng, SeedableRng},
+};
 use tempfile::TempDir;
 use tokio::runtime::{Builder, Runtime};
 use wearable_core::sensing;
@@ -46,7 +49,7 @@ pub struct Size {
 /// Runs the storage benchmark and returns a Markdown table.
 #[must_use]
 pub fn measure(size: Size) -> String {
-    let mut ward = Ward::new(size.wearables);
+    let mut ward = Ward::new(size.wearables.into());
     let mut table = String::from("| metric | measured | goal |\n|---|---:|---:|\n");
     let mut row = |what: &str, measured: String, goal: &str| {
         writeln!(table, "| {what} | {measured} | {goal} |").unwrap();
@@ -86,6 +89,20 @@ pub fn measure(size: Size) -> String {
     row("CPU time to open the full database", format!("{:.1} ms", start.as_secs_f64() * 1e3), "");
     row("process memory after opening", format!("{} MB", memory() >> 20), "");
     table
+}
+
+/// Returns the bytes by which each sample grows the sample files and the database. With more wearables, a file's blocks
+/// are shorter, so they compress less and need more index rows.
+#[must_use]
+pub fn bytes_per_sample(wearables: u16) -> u64 {
+    let (mut ward, seconds) = (Ward::new(wearables), 100_000 / u64::from(wearables));
+    let [first, .., last] = [0, 1, 2, 3].map(|file| {
+        (file * seconds..(file + 1) * seconds).for_each(|second| ward.live(second));
+        ward.compact(START + ((file + 1) * seconds + HOUR) * 1_000);
+        ward.restart();
+        size_of_files(ward.folder.path()) + size_of_files(&ward.folder.path().join("samples"))
+    });
+    (last - first) / (3 * seconds * u64::from(wearables))
 }
 
 /// Returns the number of bytes that this process has written to disk.
@@ -128,12 +145,12 @@ fn open(folder: &Path) -> Store {
     Store::open(&folder.join(DATABASE), &key, &doctor).unwrap()
 }
 
-pub(crate) fn patient(number: u8) -> PatientId {
+pub(crate) fn patient(number: u16) -> PatientId {
     format!("P{number:03}").parse().unwrap()
 }
 
 impl Ward {
-    pub(crate) fn new(wearables: u8) -> Self {
+    pub(crate) fn new(wearables: u16) -> Self {
         // Use the target directory: the default temporary directory may be in RAM, where no disk writes are counted.
         let folder = tempfile::tempdir_in(table::target()).unwrap();
         fs::set_permissions(&folder, PermissionsExt::from_mode(0o700)).unwrap();
@@ -141,7 +158,7 @@ impl Ward {
         let mut rng = ChaCha20Rng::seed_from_u64(1);
         let mut devices = Vec::new();
         for number in 1..=wearables {
-            let device = DeviceId::from_random([number; 16]);
+            let device = DeviceId::from_random(u128::from(rng.next_u64()).to_le_bytes());
             let client = client(ClientId::Wearable(device), &mut rng);
             let pair = store.write(move |ledger| enrol(ledger, &client, &patient(number)));
             runtime.block_on(pair).unwrap();
