@@ -15,7 +15,7 @@ const describe = ({ name, patient_ids: [id], vitals, simulated }) => [name, id &
 /** The field for choosing an unassigned monitor, if there is one. @returns {Promise<import("./dialog.js").Field[]>} */
 export async function monitorField() {
   /** @type {Monitor[]} */
-  const all = live.status?.hl7 ? await ask("hl7_monitors").catch(() => []) : [];
+  const all = !live.status || live.status.hl7 ? await ask("hl7_monitors").catch(() => []) : [];
   /** @type {[string, string][]} */
   const options = all.filter(({ patient }) => !patient).map((monitor) => [monitor.name, describe(monitor)]);
   return options.length > 0 ? [{ name: "monitor", label: t("hl7.monitor"), type: "select", options: [["", t("hl7.none")], ...options], hint: t("hl7.hint") }] : [];
