@@ -170,6 +170,8 @@ test("pairing again keeps an unsent reading for the same patient, but not for an
     await type("Oxygen", { Oxygen: value });
     await press(en["confirm.send"]);
     await see(en["measure.unsent"]);
+    // This read waits for the reading's write, which leaving the page would abort.
+    await phone.evaluate(async () => (await import("/storage.js")).entries());
     await phone.goto("about:blank");
     await ward.restart();
     ward.ask("revoke", "P001", "--yes");

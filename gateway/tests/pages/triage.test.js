@@ -79,7 +79,7 @@ for (const [at, size] of SIZES.entries()) {
     assert.ok(at === 0 || (await page.locator("header").boundingBox()).height < 50, "the header has one line");
     await look(page, `ward-${size[0]}`);
     await navigate(page, "Alarms");
-    assert.equal(await page.locator(".alarm-groups .needs li").count(), openAlarms().length);
+    await until("every open alarm is listed", async () => await page.locator(".alarm-groups .needs li").count() === openAlarms().length);
     await look(page, `alarms-${size[0]}`);
     await page.locator(".alarm-groups").getByRole("link", { name: /NO HEARTBEAT/ }).click();
     await page.locator(".strip figcaption", { hasText: /SIMULATED.*25 mm\/s, 10 mm\/mV/ }).first().waitFor({ timeout: 60_000 });

@@ -69,6 +69,7 @@ fn replica_uses_the_server_that_was_set_up_on_the_primary() {
         &json!({"verb": "configure_service", "kind": "ntfy", "values": {"server": url, "token": NTFY_TOKEN}}),
     );
     let phone = subscribe(&host, &url, &ward.cli_json(&["channel", "add", "Ann", "ntfy"])["address"]);
+    until("the replica to catch up", || ward.cli_json(&["second"]), |view| view["state"] == "in_step");
     ward.take_gateway().kill();
     let second = || replica.spot.run("gateway", &["second"]).text();
     until("the replica to notice", second, |text| text.contains("not responding"));
