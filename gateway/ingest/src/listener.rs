@@ -165,7 +165,6 @@ async fn open(
         let (channel, agreed) = (Channel::Plain, tls::HandshakeInfo::default());
         return Some(Box::pin(connection::serve(stream, source, place, kind, channel, agreed, context)));
     };
-    context.ward.broadcasts().yield_to_broadcast().await;
     let meter = Meter::default();
     let stream = Metered { stream, meter: meter.clone() };
     let handshake = async {

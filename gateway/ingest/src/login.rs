@@ -52,10 +52,6 @@ pub(crate) async fn step(
     offer: Option<Offer>,
 ) -> Result<TaskOutcome, Refused> {
     let ward = &context.ward;
-    // Only patients have a TLS key. A wearable may bring an alarm, so it never waits.
-    if arrival.tls_key.is_some() {
-        ward.broadcasts().yield_to_broadcast().await;
-    }
     if let Some(since) = ward.failover().replaced_since() {
         return Err(superseded_refusal(&work, since).into());
     }

@@ -3,7 +3,6 @@
 //! An alert is stored, encrypted once and sent. Offline patients receive it at their next login, and it is resent if no
 //! receipt arrives. If the disk is slow or failing, the alert is sent anyway and stored later.
 
-pub(crate) mod priority;
 mod report;
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
@@ -125,8 +124,6 @@ impl BroadcastService<'_> {
         if text.trim().is_empty() {
             return Err(AlertError::Text);
         }
-        let count = to.as_ref().map_or_else(|| self.ward.state().directory.paired().len(), BTreeSet::len);
-        self.ward.priority.open(count);
         let now = self.ward.now();
         let id = AlertId::new(now.wall, random_bytes());
         let AlertRecipients { audience, recipients, without, sequence, cancelled_expires } =
@@ -158,12 +155,6 @@ impl BroadcastService<'_> {
         }
         self.send(raised, is_recorded)?;
         Ok(id)
-    }
-
-    /// Waits while a large broadcast is being sent, for at most a quarter of a second. Samples and calls for help must
-    /// not wait for this.
-    pub async fn yield_to_broadcast(self) {
-        self.ward.priority.wait().await;
     }
 
     /// Resolves the recipients of an alert.
@@ -373,7 +364,6 @@ impl BroadcastService<'_> {
         gateway: &VerifyingKey,
         receipt: UnverifiedReceipt,
     ) -> Result<(), Fault> {
-        self.yield_to_broadcast().await;
         let receipt = receipt.verify(&patient, &key, gateway)?;
         let (alert, stage) = (receipt.alert(), receipt.stage());
         let now = self.ward.now();

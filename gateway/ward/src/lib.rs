@@ -148,7 +148,6 @@ pub struct Ward {
     /// Limits the receipts in the store's write queue, so that a new emergency alert does not wait behind thousands of
     /// receipts for the previous one.
     receipts: tokio::sync::Semaphore,
-    priority: alerts::priority::PriorityWindow,
     replica: Mutex<health::ReplicaStatus>,
     state: Arc<Mutex<State>>,
 }
@@ -184,7 +183,6 @@ impl Ward {
             taking: tokio::sync::Mutex::default(),
             seating: tokio::sync::Mutex::default(),
             receipts: tokio::sync::Semaphore::new(alerts::MAX_QUEUED_RECEIPTS),
-            priority: alerts::priority::PriorityWindow::default(),
             replica: Mutex::default(),
             state: Arc::new(Mutex::new(state)),
         })
