@@ -4,7 +4,7 @@
 //! A stalled or long queue would delay new readings, so a second, best-effort connection then receives them live for
 //! display and alarms.
 
-use std::{pin::pin, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use gateway_ward::{
     Ward,
@@ -101,18 +101,22 @@ impl Subscriber {
             if is_granted {
                 self.ward.report_health(|health| health.set_broker(self.place, true, None));
             }
-            let messages = messages(&batch);
-            let mut taking = pin!(self.ward.mqtt().ingest_messages(&messages, &self.source));
-            let mut alive = Ok(());
-            let taken = loop {
-                if let Ok(taken) = timeout(STALL_THRESHOLD, &mut taking).await {
-                    break taken;
-                }
-                self.behind.notify_one();
-                if alive.is_ok() {
-                    alive = link.keep_alive().await;
+            let (messages, done, mut alive) = (messages(&batch), Notify::new(), Ok(()));
+            let taking = async {
+                let taken = self.ward.mqtt().ingest_messages(&messages, &self.source).await;
+                done.notify_one();
+                taken
+            };
+            // A blocked ping must not suspend the batch, whose writes hold places in the store's queue.
+            let watching = async {
+                while timeout(STALL_THRESHOLD, done.notified()).await.is_err() {
+                    self.behind.notify_one();
+                    if alive.is_ok() {
+                        alive = link.keep_alive().await;
+                    }
                 }
             };
+            let (taken, ()) = tokio::join!(taking, watching);
             // Messages that arrive before the subscription is granted are a backlog, whatever their timestamps say.
             if !taken.as_ref().is_ok_and(|age| *age < BACKLOG_AGE) || is_first && !batch.is_empty() {
                 self.behind.notify_one();

@@ -124,6 +124,13 @@ impl MqttService<'_> {
     /// Displays and evaluates new messages that are still behind a backlog at the broker. They are stored and counted
     /// later, when they arrive in order.
     pub async fn preview_messages(self, messages: &[Message<'_>], source: &Source) {
+        for slice in messages.chunks(SLICE) {
+            self.preview_slice(slice, source).await;
+            yield_now().await;
+        }
+    }
+
+    async fn preview_slice(self, messages: &[Message<'_>], source: &Source) {
         let open = |message: &Message<'_>| {
             let (bed, hospital) = (Bed::of(message.topic)?, self.hospital());
             hospital

@@ -55,16 +55,20 @@ async fn large_batch_is_evaluated_while_the_disk_stalls_and_then_stored_in_order
         (fixtures::Clinic::new().await, ["a", "b", "c"].map(|name| Bed::new("h", "w", name).unwrap()));
     let (ward, names) = (&clinic.ward, beds.each_ref().map(|bed| bed.device.to_string()));
     let keys = ward.mqtt().change_keys(&names, KeyChange::Provision, &fixtures::by()).await.unwrap();
-    let vitals = || Vitals { values: [Some(70.0); 11], time: Some(ward.now().wall), ..Vitals::default() };
+    let vitals = |spo2| {
+        let mut vitals = Vitals { time: Some(ward.now().wall), ..Vitals::default() };
+        vitals.values[1] = Some(spo2);
+        vitals
+    };
     for bed in &beds {
-        send(ward, bed, &keys[&bed.device].key, &vitals()).await;
+        send(ward, bed, &keys[&bed.device].key, &vitals(97.0)).await;
     }
-    let (mut sent, mut times) = (Vec::new(), vec![vitals().time]);
+    let (mut sent, mut times) = (Vec::new(), vec![Some(ward.now().wall)]);
     for nonce in 2..=50 {
         clinic.wait_without_disk(1);
-        times.push(vitals().time);
+        times.push(Some(ward.now().wall));
         sent.extend(beds.iter().map(|bed| {
-            let content = Content::Sealed(Sealed::new(&vitals(), &keys[&bed.device].key, [nonce; 16]));
+            let content = Content::Sealed(Sealed::new(&vitals(70.0), &keys[&bed.device].key, [nonce; 16]));
             (bed.topic(), Envelope { content, sent: None }.write(bed, Duration::ZERO), ward.now().wall)
         }));
     }
@@ -79,7 +83,8 @@ async fn large_batch_is_evaluated_while_the_disk_stalls_and_then_stored_in_order
     for _ in 0..100 {
         assert!(ingesting.as_mut().now_or_never().is_none(), "nothing is acknowledged before its commit");
     }
-    assert!(ward.mqtt().hospital().devices.values().all(|device| device.heard.taken == 50));
+    let low = ::alarms::Condition::TooLow(::alarms::Sign::SpO2);
+    assert_eq!(ward.monitoring().alarms().iter().filter(|alarm| alarm.condition == low).count(), 3);
     drop(held);
     ingesting.await.unwrap();
     let stored = ward.store.list(|view| view.outbox_after(0, 999)).await.unwrap();
