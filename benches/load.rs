@@ -97,7 +97,7 @@ fn main() -> ExitCode {
             if options.json { measured.json().to_string() } else { aligned(&measured.markdown()) }
         );
         if options.check && !options.json {
-            println!("{}", measured.verdict());
+            println!("{}\nGoals without a row above were not measured in this run.", measured.verdict());
         }
         measured.holds()
     };

@@ -28,8 +28,8 @@ use tokio::{
 use crate::{clinic::Clinic, mosquitto::Mosquitto, table};
 
 /// The table header for the rows that [`measure`] returns.
-pub const HEAD: &str = "| devices | readings per second | forged messages per second | stored | backlog cleared after | CPU per reading | baseline (Ascon and insert) | ratio | cores needed |\n\
-                        |---|---|---|---|---|---|---|---|---|";
+pub const HEAD: &str = "| devices | readings per second | forged messages per second | stored | backlog cleared after | CPU per reading | baseline (Ascon and insert) | ratio | cores needed | all admitted after |\n\
+                        |---|---|---|---|---|---|---|---|---|---|";
 /// Timeout for all published messages to be processed.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(180);
 /// Number of batches published to the broker per second.
@@ -124,44 +124,51 @@ pub fn measure(count: u32, wrong: u32, seconds: u32) -> String {
     let gateway = runtime.block_on(Gateway::start(&config, clock)).unwrap();
     broker.wait_for_log(ALL_TOPICS);
 
-    let before = Clinic::cpu_time();
-    let (took, after) = Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
-        // A status request reads every device from the database, so it waits until all readings have been taken.
-        let taken =
-            || gateway.ward().mqtt().hospital().devices.values().map(|one| one.heard.decrypted).sum::<u64>();
-        let until_taken = async |readings: u32| {
-            let since = clock.elapsed();
-            while taken() < readings.into() && clock.elapsed() - since < DRAIN_TIMEOUT {
+    let (before, start) = (Clinic::cpu_time(), clock.elapsed());
+    let (admitted, took, after) =
+        Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
+            // A status request reads every device from the database, so it waits until all readings have been taken.
+            let taken = || {
+                gateway.ward().mqtt().hospital().devices.values().map(|one| one.heard.decrypted).sum::<u64>()
+            };
+            let until_taken = async |readings: u32| {
+                let since = clock.elapsed();
+                while taken() < readings.into() {
+                    assert!(
+                        clock.elapsed() - since < DRAIN_TIMEOUT,
+                        "only {} of {readings} readings arrived",
+                        taken()
+                    );
+                    sleep(Duration::from_millis(200)).await;
+                }
+            };
+            // Each monitor's first reading admits its patient. That counts as CPU time, but not as backlog.
+            send(&login, &devices, 0, 1, clock).await;
+            until_taken(count).await;
+            let began = clock.elapsed();
+            send(&login, &devices, wrong, seconds, clock).await;
+            let (sent, mut control) = (clock.elapsed(), Client::connect(&config.data_dir).await.unwrap());
+            until_taken(readings).await;
+            loop {
+                let status: Status = control.ask(&Request::Status {}).await.unwrap();
+                let dropped: u64 = status.hospital.unwrap().dropped.iter().map(|dropped| dropped.count).sum();
+                if (status.samples_stored, dropped) == (readings.into(), (wrong * seconds).into()) {
+                    return (began - start, sent - began, clock.elapsed() - sent);
+                }
+                assert!(
+                    clock.elapsed() - sent < DRAIN_TIMEOUT,
+                    "timed out with {} of {readings} readings stored and {dropped} dropped",
+                    status.samples_stored
+                );
                 sleep(Duration::from_millis(200)).await;
             }
-        };
-        // Each monitor's first reading admits its patient. That counts as CPU time, but not as backlog.
-        send(&login, &devices, 0, 1, clock).await;
-        until_taken(count).await;
-        let began = clock.elapsed();
-        send(&login, &devices, wrong, seconds, clock).await;
-        let (sent, mut control) = (clock.elapsed(), Client::connect(&config.data_dir).await.unwrap());
-        until_taken(readings).await;
-        loop {
-            let status: Status = control.ask(&Request::Status {}).await.unwrap();
-            let dropped: u64 = status.hospital.unwrap().dropped.iter().map(|dropped| dropped.count).sum();
-            if (status.samples_stored, dropped) == (readings.into(), (wrong * seconds).into()) {
-                return (sent - began, clock.elapsed() - sent);
-            }
-            assert!(
-                clock.elapsed() - sent < DRAIN_TIMEOUT,
-                "timed out with {} of {readings} readings stored and {dropped} dropped",
-                status.samples_stored
-            );
-            sleep(Duration::from_millis(200)).await;
-        }
-    });
+        });
     // Include compaction in the cost, since every sample is eventually moved into a file.
     while !runtime.block_on(gateway.ward().maintenance().compact()).unwrap().done {}
     let cpu = Clinic::cpu_time().saturating_sub(before);
     runtime.block_on(gateway.stop());
     format!(
-        "| {count} | {:.0} | {:.0} | all {readings} | {:.1} s | {:.1?} | {bare:.1?} | {:.1} | {:.2} |",
+        "| {count} | {:.0} | {:.0} | all {readings} | {:.1} s | {:.1?} | {bare:.1?} | {:.1} | {:.2} | {admitted:.1?} |",
         f64::from(count * seconds) / took.as_secs_f64(),
         f64::from(wrong * seconds) / took.as_secs_f64(),
         after.as_secs_f64(),

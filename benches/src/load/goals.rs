@@ -79,7 +79,7 @@ pub(super) fn patient_rows(
             .with_peers(only(bare.login_ms))
             .goal_ratio(2.0)
             .regression_limit(6.0 * bare.login_ms, "6 x bare"),
-        common("memory per idle patient", "KiB", |of| of.idle_kib).goal(16.0, ""),
+        common("memory per idle patient", "KiB", |of| of.idle_kib).goal(15.6, "").regression_limit(16.0, ""),
         Row::new("CPU per idle patient per second", ours.idle_us, "us"),
         Row::new("broadcast while half reconnect: p99 for connected clients", ours.disturbed.p99_ms, "ms")
             .with_peers(only(bare.last_ms))

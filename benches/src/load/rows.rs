@@ -46,13 +46,15 @@ impl Row {
         self.goal(at_most, &format!("{ratio} x bare"))
     }
 
-    /// Lowers the goal to the result of a broker that is better than the goal.
+    /// Lowers the goal to the result of a broker that is better than the goal. The goal names any broker that did not run.
     pub(super) fn and_ahead_of_brokers(mut self) -> Self {
         for (result, name) in [(self.mosquitto, "mosquitto"), (self.nats, "nats-server")] {
             if let Some(result) =
                 result.filter(|result| self.goal.as_ref().is_some_and(|goal| *result < goal.at_most))
             {
                 self = self.goal(result, name);
+            } else if let (None, Some(goal)) = (result, &mut self.goal) {
+                write!(goal.is, "; NOT compared with {name}").unwrap();
             }
         }
         self
@@ -161,7 +163,9 @@ mod tests {
     fn faster_broker_makes_the_goal_missed() {
         for (nats, is_met) in [(None, true), (Some(20.0), true), (Some(11.0), false)] {
             let row = Row::new("x", 12.0, "us").with_peers([Some(10.0), Some(40.0), nats]).goal_ratio(1.3);
-            assert_eq!(row.and_ahead_of_brokers().is_met(), Some(is_met));
+            let row = row.and_ahead_of_brokers();
+            assert_eq!(row.is_met(), Some(is_met));
+            assert_eq!(row.line().contains("NOT compared with nats-server"), nats.is_none());
         }
     }
 
