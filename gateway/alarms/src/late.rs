@@ -13,6 +13,8 @@ pub(crate) const ADJOINING: Duration = Duration::from_secs(20);
 /// A late episode that continues for this long after its alarm was accepted calls staff again. This happens when all of
 /// a device's readings arrive late.
 const STILL_GOING: Duration = Duration::from_secs(240);
+/// Up to this length, a late episode's duration is stored to the second.
+const SHORT_EPISODE: Duration = Duration::from_secs(60);
 
 impl Alarms {
     /// Reports an episode that lasted from `onset` until `end`. Repeating or extending a report raises nothing new.
@@ -62,8 +64,11 @@ impl Alarms {
             );
         };
         // While a long backlog extends the alarm, store the alarm once per 10 s of data, not after each sample.
-        let stored =
-            |alarm: &Alarm| (alarm.worst, alarm.recurrences, alarm.gone.map(|gone| gone.wall.0 / 10_000));
+        let stored = |alarm: &Alarm| {
+            let length = alarm.gone.map_or(Duration::ZERO, |gone| gone.wall.since(alarm.began.wall));
+            let step = if length <= SHORT_EPISODE { 1 } else { 10 };
+            (alarm.worst, alarm.recurrences, length.as_secs() / step * step)
+        };
         let before = stored(alarm);
         let last = alarm.gone.unwrap_or(end);
         alarm.recurrences += u32::from(onset.wall > last.wall || end.wall < alarm.began.wall);

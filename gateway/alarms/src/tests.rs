@@ -125,3 +125,14 @@ fn silence_is_capped_and_ended_by_high_priority() {
     alarms.find(Some(&patient), HEART, found(Priority::High), at(40));
     assert_eq!(alarms.silent_for(at(40).mono), None, "recurring asystole must end the silence");
 }
+
+#[test]
+fn late_episode_is_stored_to_the_second_for_its_first_minute() {
+    let mut alarms = Alarms::default();
+    let stored = (4..=85).filter(|&end| {
+        let span = [0, end].map(|second| Moment::of(at(second)));
+        alarms.report_late(&patient(), HEART, Finding::of(Priority::High), span, Latch::Late, at(300));
+        !alarms.take_changes().is_empty()
+    });
+    assert_eq!(Vec::from_iter(stored), Vec::from_iter((4..=60).chain([70, 80])));
+}
