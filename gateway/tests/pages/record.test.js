@@ -99,6 +99,7 @@ test("two stays, a namesake, a late round and a wrong device agree everywhere", 
 
   // Her own round scores 7.
   await round("95/60", "115", { "On oxygen": "yes", "Oxygen flow L/min": "4", "SpO₂ %": "95" });
+  await page.locator(".needs").getByText(/NEWS2/).first().waitFor();
   await submit("Add a note", { Note: NOTE });
   await closed();
   await visit("/bed/P001");
@@ -226,4 +227,21 @@ test("an import shows a preview, and imports nothing while a row is wrong", asyn
   await dialog.getByRole("row", { name: /2 imported Zoë Sample.*P001/ }).waitFor();
   assert.deepEqual(JSON.parse(ward.ask("patient", "list", "--json")).map(({ name, room, born }) => [name, room, born]), [[NAME, "#12", "1950-02-13"], ["John Sample", "4", "1950-02-03"]]);
   assert.deepEqual(errors(), []);
+});
+
+test("a click counts if the page moves during it, but not if the pointer is dragged away", async (t) => {
+  const { page, visit } = await open(t);
+  await visit("/patients");
+  const movePage = () => page.locator("main").evaluate((main) => { main.style.paddingTop = "200px"; });
+  for (const [duringPress, dialogs] of [[() => page.mouse.move(600, 800, { steps: 5 }), 0], [movePage, 1]]) {
+    await until("the button is pressed", async () => {
+      await page.mouse.up();
+      await page.getByRole("button", { name: "Admit a patient" }).first().hover();
+      await page.mouse.down();
+      return await page.locator("button:active").count() === 1;
+    });
+    await duringPress();
+    await page.mouse.up();
+    await until(`${dialogs} dialogs are open`, async () => await page.getByRole("dialog").count() === dialogs);
+  }
 });

@@ -117,3 +117,19 @@ export function svg(tag, attributes, ...children) {
  * @param {(Child | Child[])[]} children
  */
 export const card = (title, ...children) => h("section", { class: "card", "aria-label": title }, h("h2", {}, title), children);
+
+/** A pointer that moves further than this during a press may cancel the click. */
+const DRAG_PIXELS = 8;
+
+/**
+ * Keeps a press on its button or link, so that the click counts even if a new alarm moves the page under the pointer.
+ * @param {PointerEvent} press
+ */
+export function holdPress({ target, pointerId, x, y }) {
+  const control = target instanceof Element && target.closest("button, a[href]");
+  if (!(control instanceof HTMLElement)) return;
+  control.setPointerCapture(pointerId);
+  control.onpointermove = (move) => {
+    if (Math.hypot(move.x - x, move.y - y) > DRAG_PIXELS) control.releasePointerCapture(move.pointerId);
+  };
+}

@@ -9,7 +9,7 @@ import { setReauthentication, call, Refused } from "./api.js";
 import { headline, stayAwake } from "./awake.js";
 import { reportAudible } from "./audible.js";
 import { form, notice, request } from "./dialog.js";
-import { fill, h } from "./dom.js";
+import { fill, h, holdPress } from "./dom.js";
 import { guardedBedPage } from "./bedaccess.js";
 import { events } from "./events.js";
 import { gateway } from "./gateway.js";
@@ -86,6 +86,7 @@ document.addEventListener("click", (event) => {
   // The banner must not change the patient behind an open form.
   if (!link.closest("dialog .alarm-line")) go(link.pathname);
 });
+document.addEventListener("pointerdown", holdPress);
 
 /** Shows the sign-in page, with an optional error message. @param {string} [why] */
 function signIn(why) {
