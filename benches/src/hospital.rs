@@ -65,9 +65,16 @@ fn measure_baseline(runtime: &Runtime, folder: &Path, commits: u32, clock: Clock
 
 /// Each second, publishes one reading per device and `wrong` forged messages. The forgeries are valid except for their
 /// key, which makes them the most expensive kind to reject.
-async fn send(login: &BrokerSettings, devices: &[(Bed, Key)], wrong: u32, seconds: u32, clock: Clock) {
+async fn send(
+    login: &BrokerSettings,
+    devices: &[(Bed, Key)],
+    wrong: u32,
+    seconds: u32,
+    seed: u64,
+    clock: Clock,
+) {
     let (mut link, mut rng) =
-        (Link::open(login, "devices", None).await.unwrap(), ChaCha8Rng::seed_from_u64(clock.now().wall.0));
+        (Link::open(login, "devices", None).await.unwrap(), ChaCha8Rng::seed_from_u64(seed));
     let mut payload = |bed: &Bed, key: &Key| {
         let sealed = Sealed::new(&vitals(&mut rng, clock), key, *Key::random(&mut rng).expose());
         Envelope { content: Content::Sealed(sealed), sent: Some(clock.now().wall) }.write(bed, Duration::ZERO)
@@ -143,10 +150,10 @@ pub fn measure(count: u32, wrong: u32, seconds: u32) -> String {
                 }
             };
             // Each monitor's first reading admits its patient. That counts as CPU time, but not as backlog.
-            send(&login, &devices, 0, 1, clock).await;
+            send(&login, &devices, 0, 1, 4, clock).await;
             until_taken(count).await;
             let began = clock.elapsed();
-            send(&login, &devices, wrong, seconds, clock).await;
+            send(&login, &devices, wrong, seconds, 2, clock).await;
             let (sent, mut control) = (clock.elapsed(), Client::connect(&config.data_dir).await.unwrap());
             until_taken(readings).await;
             loop {
