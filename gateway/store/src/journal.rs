@@ -211,7 +211,7 @@ impl WriteTx<'_> {
     /// [`StoreError::Damaged`].
     pub fn note_late(&self, event: &JournalEvent, at: UnixMillis) -> Result<()> {
         if let JournalEvent::Session { session, .. } = event {
-            // The `happening` column holds the event as JSON. A substring search (`instr`) avoids parsing most rows.
+            // Skip a login that is already stored. Matching its id as text first avoids parsing most events as JSON.
             let lately = "SELECT 1 FROM journal WHERE doctor = ?1 AND n > (SELECT max(n) FROM journal) - 1000
                           AND instr(happening, ?2) AND happening ->> 'session' = ?2 LIMIT 1";
             if self.exists(lately, params![Text(self.doctor), Text(session)])? {

@@ -63,7 +63,7 @@ impl MqttService<'_> {
             sleep(RETRY).await;
         }
         let damaged = self.open_sessions(&opened, source).await?;
-        // In the order of the store's table of devices, each commit rewrites only a few of its pages.
+        // The store's table is sorted by device id, so in this order each commit rewrites only a few pages.
         opened.sort_by_cached_key(|opened| {
             self.hospital().devices.get(&opened.bed.device).map(|one| one.stored.id)
         });
