@@ -99,6 +99,8 @@ pub enum Condition {
     MeasurementOverdue,
     /// A device has sent a possible vital sign that the gateway cannot read, and which may be dangerous.
     UnreadableValue,
+    /// MQTT monitors' readings are queuing at the broker, which drops them once its queue is full.
+    MqttBacklog,
 }
 
 /// The time windows that merge recurrences of a condition into one alarm.
@@ -137,7 +139,7 @@ impl Condition {
             | Self::LooseElectrode
             | Self::FingerOff
             | Self::NoSignal => 5,
-            Self::ComputerLost => 30,
+            Self::ComputerLost | Self::MqttBacklog => 30,
             Self::Clock => 60,
             Self::Score => 300,
             _ => 0,
@@ -171,6 +173,7 @@ impl Condition {
             | Self::LooseElectrode
             | Self::FingerOff
             | Self::NoSignal
+            | Self::MqttBacklog
             | Self::Implausible(_) => (300, 60),
             _ => return None,
         };
@@ -251,6 +254,7 @@ impl Condition {
             Self::WeightGain => "weight gain".into(),
             Self::MeasurementOverdue => "planned measurement overdue".into(),
             Self::UnreadableValue => "unreadable vital sign: check the monitor".into(),
+            Self::MqttBacklog => "monitor readings are queuing and may be lost: call a technician".into(),
         }
     }
 
@@ -342,6 +346,7 @@ impl fmt::Display for Condition {
             Self::WeightGain => "weight_gain",
             Self::MeasurementOverdue => "measurement_overdue",
             Self::UnreadableValue => "unreadable_value",
+            Self::MqttBacklog => "mqtt_backlog",
         })
     }
 }

@@ -56,6 +56,13 @@ impl ValidatedReading {
         self.arrived.since(self.taken())
     }
 
+    /// How long the reading waited at the broker. Comparing it with a previewed reading cancels the error of the
+    /// device's clock.
+    pub(super) fn queue_delay(&self, previewed: Option<(UnixMillis, UnixMillis)>) -> Duration {
+        let Some((time, (other, came))) = self.vitals.time.zip(previewed) else { return self.age() };
+        self.arrived.since(UnixMillis(came.0.saturating_add(time.0).saturating_sub(other.0)))
+    }
+
     /// Whether the reading is encrypted and timestamped, and so cannot have been forged or replayed in transit.
     pub(super) const fn is_protected(&self) -> bool {
         self.mark.is_some() && self.vitals.time.is_some()

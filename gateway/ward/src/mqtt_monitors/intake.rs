@@ -52,10 +52,20 @@ impl MqttService<'_> {
             opened.extend(slice.iter().filter_map(|message| self.open_and_count(message)));
             yield_now().await;
         }
-        let mut ages: Vec<Duration> = opened.iter().map(ValidatedReading::age).collect();
-        ages.sort_unstable();
-        let Some(&median) = ages.get(ages.len() / 2) else { return Ok(Duration::ZERO) };
+        let Some(age) = median(opened.iter().map(ValidatedReading::age)) else { return Ok(Duration::ZERO) };
         let _alone = self.ward.taking.lock().await;
+        {
+            let hospital = &mut *self.hospital();
+            let previewed = |one: &ValidatedReading| hospital.sessions.get(&one.bed.device)?.previewed;
+            let delay = median(opened.iter().map(|one| one.queue_delay(previewed(one))));
+            hospital.backlog.begin_batch(delay.unwrap_or(age), self.ward.now().mono);
+        }
+        let ingested = self.ingest_batch(opened, source).await;
+        self.hospital().backlog.end_batch(self.ward.now().mono);
+        ingested.map(|()| age)
+    }
+
+    async fn ingest_batch(self, mut opened: Vec<ValidatedReading>, source: &Source) -> Result<(), Fault> {
         while let Err(error) = self.register_first_contacts(&opened).await {
             if !error.is_of_the_disk() {
                 return Err(error.into());
@@ -90,7 +100,7 @@ impl MqttService<'_> {
             // Check whether the whole store is down. If so, fail the batch instead of dropping one device's messages.
             self.ward.store.write(|_| Ok(())).await?;
         }
-        if is_whole { Ok(median) } else { Err(Fault::DeniedBusy) }
+        if is_whole { Ok(()) } else { Err(Fault::DeniedBusy) }
     }
 
     /// Evaluates readings. Returns the samples to store, and false if a message must be delivered again.
@@ -205,6 +215,7 @@ impl MqttService<'_> {
         let (device, session) = self.session_for(hospital, opened)?;
         let score = score::of(&opened.vitals.values);
         let report = self.report(device, session, opened, source, score);
+        session.is_late = opened.age() > session.limit;
         let sample = session.feed.submit(report);
         let heard = &mut device.heard;
         heard.key = opened.mark.map(|(key, _)| key);
@@ -246,7 +257,7 @@ impl MqttService<'_> {
     ) -> Report {
         device.heard.last = Some((opened.bed.clone(), opened.arrived));
         session.heard = self.ward.now().mono;
-        (session.is_late, session.is_undated) = (opened.age() > session.limit, opened.dated().is_none());
+        session.is_undated = opened.dated().is_none();
         let method = if opened.is_protected() { Method::MONITOR } else { Method::INSECURE_LINK };
         let quantities = opened.vitals.quantities(method, score);
         let has = |known: &KnownQuantity| quantities.iter().any(|one| one.code == known.code);
@@ -292,6 +303,12 @@ impl MqttService<'_> {
         }
         stored.is_ok()
     }
+}
+
+fn median(durations: impl Iterator<Item = Duration>) -> Option<Duration> {
+    let mut all = Vec::from_iter(durations);
+    all.sort_unstable();
+    all.get(all.len() / 2).copied()
 }
 
 /// Logs a reading if `is_usual` is set or `VITALWARD_LOG=hospital=debug` is enabled.

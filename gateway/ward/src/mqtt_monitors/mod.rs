@@ -5,6 +5,7 @@
 //! given a patient and a session, and its values are displayed and stored.
 
 mod assignment;
+mod backlog;
 mod decryption;
 mod drops;
 mod intake;
@@ -31,7 +32,7 @@ use protocol::{
 };
 
 pub use self::keys::{GRACE, KeyChange, KeyError};
-use self::{assignment::Session, drops::Drops, latencies::Latencies};
+use self::{assignment::Session, backlog::Backlog, drops::Drops, latencies::Latencies};
 use crate::{services::MqttService, state::devices::capabilities::MQTT_MONITOR};
 
 /// After a device has been silent for this long, only its latest replay marker is retained.
@@ -65,6 +66,7 @@ pub struct MqttMonitors {
     sessions: BTreeMap<WearableName, Session>,
     windows: BTreeMap<KeyNumber, Window>,
     drops: Drops,
+    pub(crate) backlog: Backlog,
     is_subscribed: bool,
     /// Dropped messages from unknown devices since start-up, by reason.
     pub strangers: BTreeMap<Refusal, u64>,

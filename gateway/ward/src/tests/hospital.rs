@@ -49,6 +49,45 @@ async fn silence_after_one_reading_raises_no_data_except_for_cuffs_and_spot_devi
     }
 }
 
+fn calls_about_backlog(ward: &Ward) -> bool {
+    ward.monitoring().check_all();
+    let alarms = ward.monitoring().alarms();
+    alarms.iter().any(|alarm| alarm.condition == ::alarms::Condition::MqttBacklog && alarm.call.is_some())
+}
+
+#[tokio::test]
+async fn lasting_backlog_calls_staff_whatever_the_devices_clock_says() {
+    for (clock_error, delay, has_preview) in
+        [(0, 15, true), (0, 15, false), (100, 15, true), (-100, 15, true), (-100, 0, true), (0, 5, true)]
+    {
+        let (clinic, bed) = (fixtures::Clinic::new().await, Bed::new("h", "w", "a").unwrap());
+        let (ward, names) = (&clinic.ward, [bed.device.to_string()]);
+        let keys = ward.mqtt().change_keys(&names, KeyChange::Provision, &fixtures::by()).await.unwrap();
+        let mut calls = Vec::new();
+        for second in 0..60 {
+            clinic.wait_without_disk(1);
+            let (topic, arrived) = (bed.topic(), ward.now().wall);
+            let [live, queued] = [0, if second < 40 { delay } else { 0 }].map(|delay: i64| {
+                let time = Some(UnixMillis(arrived.0.saturating_add_signed((clock_error - delay) * 1_000)));
+                let vitals = Vitals { values: [Some(70.0); 11], time, ..Vitals::default() };
+                let content = Content::Sealed(Sealed::new(&vitals, &keys[&bed.device].key, [second; 16]));
+                Envelope { content, sent: None }.write(&bed, Duration::ZERO)
+            });
+            let message = |payload| [Message { topic: topic.as_bytes(), payload, is_repeat: false, arrived }];
+            if has_preview {
+                ward.mqtt().preview_messages(&message(live.as_bytes()), &source()).await;
+            }
+            if second == 35 && (clock_error, delay) == (0, 15) {
+                let status = ward.mqtt().hospital_status(ward.now().mono).unwrap();
+                assert_eq!(status.late.len(), 1, "the preview does not hide the warning");
+            }
+            ward.mqtt().ingest_messages(&message(queued.as_bytes()), &source()).await.unwrap();
+            calls.push(calls_about_backlog(ward));
+        }
+        assert_eq!([calls[25], calls[35], calls[59]], [false, delay > 10, false], "{clock_error}, {delay}");
+    }
+}
+
 #[tokio::test]
 async fn large_batch_is_evaluated_while_the_disk_stalls_and_then_stored_in_order() {
     let (clinic, beds) =
@@ -85,6 +124,11 @@ async fn large_batch_is_evaluated_while_the_disk_stalls_and_then_stored_in_order
     }
     let low = ::alarms::Condition::TooLow(::alarms::Sign::SpO2);
     assert_eq!(ward.monitoring().alarms().iter().filter(|alarm| alarm.condition == low).count(), 3);
+    let called = (1..60).find(|_| {
+        clinic.wait_without_disk(1);
+        calls_about_backlog(ward)
+    });
+    assert_eq!(called, Some(40), "the broker's queue grows meanwhile");
     drop(held);
     ingesting.await.unwrap();
     let stored = ward.store.list(|view| view.outbox_after(0, 999)).await.unwrap();

@@ -201,6 +201,10 @@ impl Monitor {
         self.alarms.find(None, Condition::Clock, low(is_wrong), now);
     }
 
+    pub(crate) fn check_mqtt_backlog(&mut self, exists: bool, now: Now) {
+        self.alarms.find(None, Condition::MqttBacklog, exists.then(|| Finding::of(Priority::Medium)), now);
+    }
+
     /// See [`Alarms::find_unread`].
     pub(crate) fn check_broadcasts(&mut self, unread: &BTreeMap<UnixMillis, (Duration, u32)>, now: Now) {
         self.alarms.find_unread(unread, now);
