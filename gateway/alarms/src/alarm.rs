@@ -334,7 +334,7 @@ pub enum Step {
     Again {},
     /// The condition ended, but the alarm has not been accepted yet.
     Gone {},
-    /// The alarm was resolved.
+    /// The alarm was closed. After `Interrupted` or `Merged`, the condition may persist.
     Ended {},
     /// The alarm was closed by a standby or discharge.
     Dismissed {},
@@ -379,6 +379,11 @@ pub enum Step {
         /// Who made the change.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         by: Option<String>,
+    },
+    /// A late alarm turned out to be the beginning of a live alarm, which replaces it.
+    Merged {
+        /// The live alarm's number.
+        into: u64,
     },
 }
 

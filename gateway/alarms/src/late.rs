@@ -13,8 +13,6 @@ pub(crate) const ADJOINING: Duration = Duration::from_secs(20);
 /// A late episode that continues for this long after its alarm was accepted calls staff again. This happens when all of
 /// a device's readings arrive late.
 const STILL_GOING: Duration = Duration::from_secs(240);
-/// Up to this length, a late episode's duration is stored to the second.
-const SHORT_EPISODE: Duration = Duration::from_secs(60);
 
 impl Alarms {
     /// Reports an episode that lasted from `onset` until `end`. Repeating or extending a report raises nothing new.
@@ -63,11 +61,10 @@ impl Alarms {
                 now,
             );
         };
-        // While a long backlog extends the alarm, store the alarm once per 10 s of data, not after each sample.
+        // Durations are shown to the second, so a smaller extension need not be stored.
         let stored = |alarm: &Alarm| {
             let length = alarm.gone.map_or(Duration::ZERO, |gone| gone.wall.since(alarm.began.wall));
-            let step = if length <= SHORT_EPISODE { 1 } else { 10 };
-            (alarm.worst, alarm.recurrences, length.as_secs() / step * step)
+            (alarm.worst, alarm.recurrences, length.as_secs())
         };
         let before = stored(alarm);
         let last = alarm.gone.unwrap_or(end);
@@ -133,6 +130,8 @@ impl Alarms {
         (alarm.began, alarm.is_late) = (began, true);
         alarm.note_worst(worst, sensor);
         self.changes.push(alarm.change(None, now));
+        let merged = Step::Merged { into: alarm.number };
+        self.changes.extend(self.active.get_mut(summary).map(|late| late.change(Some(merged), now)));
         self.finish(summary, Step::Ended {}, now);
     }
 }

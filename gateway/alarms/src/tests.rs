@@ -127,12 +127,28 @@ fn silence_is_capped_and_ended_by_high_priority() {
 }
 
 #[test]
-fn late_episode_is_stored_to_the_second_for_its_first_minute() {
+fn late_episode_is_stored_to_the_second() {
     let mut alarms = Alarms::default();
     let stored = (4..=85).filter(|&end| {
         let span = [0, end].map(|second| Moment::of(at(second)));
         alarms.report_late(&patient(), HEART, Finding::of(Priority::High), span, Latch::Late, at(300));
         !alarms.take_changes().is_empty()
     });
-    assert_eq!(Vec::from_iter(stored), Vec::from_iter((4..=60).chain([70, 80])));
+    assert_eq!(Vec::from_iter(stored), Vec::from_iter(4..=85));
+}
+
+#[test]
+fn merged_late_alarm_names_the_live_alarm_that_replaces_it() {
+    let mut alarms = Alarms::default();
+    alarms.find(Some(&patient()), HEART, found(Priority::High), at(300));
+    for end in [10, 295] {
+        alarms.take_changes();
+        let span = [0, end].map(|second| Moment::of(at(second)));
+        alarms.report_late(&patient(), HEART, Finding::of(Priority::High), span, Latch::Late, at(301));
+    }
+    assert_eq!(steps(&mut alarms), [Step::Merged { into: 1 }, Step::Ended {}]);
+    assert_eq!(
+        Vec::from_iter(alarms.iter().map(|alarm| (alarm.number, alarm.began.wall))),
+        [(1, at(0).wall)]
+    );
 }

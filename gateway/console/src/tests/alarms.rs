@@ -279,7 +279,7 @@ fn event_log_names_the_resolved_alarm() {
     let over =
         JournalEvent::Alarm { alarm: 1, patient, condition, priority: Priority::Low, step: Step::Ended {} };
     state.apply_event(WardEvent::Happened(over), START);
-    assert_eq!(event_texts(&state), ["Anna Berg: alarm \"app offline\" resolved"]);
+    assert_eq!(event_texts(&state), ["Anna Berg: alarm \"app offline\" closed"]);
 }
 
 #[test]

@@ -244,7 +244,7 @@ pub(super) fn beds(beds: &[PatientView], wanted: &str, reader: &Recipient) -> St
 pub(super) fn log(alarms: &[AlarmView], beds: &[PatientView], reader: &Recipient) -> String {
     let line = |alarm: &AlarmView| {
         let owner = alarm.owner.as_ref().map(|owner| format!(", accepted by {owner}")).unwrap_or_default();
-        let over = if alarm.ended.is_some() { ", resolved" } else { "" };
+        let over = if alarm.ended.is_some() { ", closed" } else { "" };
         let (since, mark) =
             (time::shortly(&alarm.since, reader.now), simulated_mark(alarm.patient.as_deref(), beds));
         // Use the condition's name: the alarm's live text may ask staff to check the patient, which does not suit a

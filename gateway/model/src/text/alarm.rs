@@ -6,8 +6,8 @@ use super::Tone;
 
 pub(super) fn tone(priority: Priority, step: &Step) -> Tone {
     match step {
-        Step::Ended {} | Step::Call { standing: EscalationStage::Taken { .. } } => Tone::Good,
-        Step::Gone {} | Step::Dismissed {} | Step::Told { .. } => Tone::Plain,
+        Step::Call { standing: EscalationStage::Taken { .. } } => Tone::Good,
+        Step::Gone {} | Step::Ended {} | Step::Dismissed {} | Step::Told { .. } => Tone::Plain,
         Step::NotTold { .. } => Tone::Warning,
         _ if priority == Priority::High => Tone::Severe,
         _ if priority == Priority::Medium => Tone::Warning,
@@ -21,8 +21,12 @@ pub(super) fn step_message(condition: Condition, step: &Step) -> String {
         Step::Began {} => format!("ALARM: {what}"),
         Step::Worse {} => format!("ALARM worsened: {what}"),
         Step::Again {} => format!("ALARM again: {what}"),
-        Step::Ended {} => format!("alarm \"{what}\" resolved"),
-        Step::Gone {} | Step::Dismissed {} | Step::Reminder {} | Step::Interrupted { .. } => {
+        Step::Ended {} => format!("alarm \"{what}\" closed"),
+        Step::Gone {}
+        | Step::Dismissed {}
+        | Step::Reminder {}
+        | Step::Interrupted { .. }
+        | Step::Merged { .. } => {
             format!("{what}: {}", alarm_step(step))
         }
         Step::Call { .. }
@@ -43,7 +47,8 @@ pub fn alarm_step(step: &Step) -> String {
         Step::Reminder {} => "reminder: condition persists".into(),
         Step::Interrupted { reason, by: Some(by) } => format!("{reason} by {by}; condition may persist"),
         Step::Interrupted { reason, by: None } => format!("{reason}; condition may persist"),
-        Step::Ended {} => "resolved".into(),
+        Step::Merged { into } => format!("continues as alarm {into}"),
+        Step::Ended {} => "closed".into(),
         Step::Dismissed {} => "closed by standby or discharge".into(),
         Step::Resumed {} => "gateway restarted; the condition may have ended meanwhile".into(),
         Step::Call { standing: EscalationStage::Taken { by } } => format!("{by} accepted the alarm"),
