@@ -116,7 +116,12 @@ impl MeasurementTracks {
         if is_current && newest.is_none_or(|newest| newest.since(at) <= JITTER) {
             if follows_gap {
                 self.unbroken_since = at;
-                self.live = adjoining.copied().unwrap_or(self.live);
+                // The late track may lack the readings behind the live alarm, as after a restart. So it may update that
+                // alarm, but only live readings end it.
+                let live = self.live;
+                let keeps_alarm =
+                    |late: &Track| live.alarm.is_none() || late.alarm.is_some() && late.last >= live.last;
+                self.live = adjoining.copied().filter(keeps_alarm).unwrap_or(live);
             }
             self.interval = newest.map_or(Duration::ZERO, |newest| at.since(newest));
             self.live.add(reading, at, delays);

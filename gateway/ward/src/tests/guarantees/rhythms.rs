@@ -395,3 +395,25 @@ async fn upload_delay_does_not_count_as_vt_duration() {
     let call = scene.call();
     assert_eq!([&call["condition"], &call["priority"]], ["ventricular_tachycardia", "medium"]);
 }
+
+#[tokio::test]
+async fn restart_with_a_backlog_does_not_change_which_rhythm_alarms_persist() {
+    for (rhythm, rate, condition, _) in FINDINGS {
+        let mut states = Vec::new();
+        for restarts in [false, true] {
+            let (mut scene, off) = (monitored().await, [HR, KnownQuantity::RHYTHM]);
+            let off = off.map(|known| known.reading(Err(Reason::LEAD_OFF)));
+            scene.run(30, &finding(rhythm, rate));
+            scene.accept("A");
+            if restarts {
+                scene.restart().await;
+            }
+            scene.disconnect();
+            scene.run(45, &off);
+            scene.reconnect(false);
+            scene.run(10, &off);
+            states.push(scene.alarms().iter().any(|alarm| alarm["condition"] == condition));
+        }
+        assert_eq!(states[0], states[1], "{condition}");
+    }
+}

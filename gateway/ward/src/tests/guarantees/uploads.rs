@@ -38,3 +38,32 @@ async fn sensor_alarm_waits_for_its_device_after_a_restart() {
         assert!(alarm["condition"] == "finger_off" && alarm["count"].is_null(), "{alarm}");
     }
 }
+
+#[tokio::test]
+async fn backlog_after_a_restart_ends_no_alarm_without_a_recovery() {
+    let off = failing(SPO2, Reason::FINGER_OFF);
+    for (seconds, value) in [(0, 78), (2, 78), (1, 97), (30, 78)] {
+        for newest_first in [false, true] {
+            let mut scene = Scene::new().await;
+            scene.run(30, &with(SPO2, 78));
+            let number = scene.call()["alarm"].clone();
+            scene.accept("A");
+            scene.restart().await;
+            scene.disconnect();
+            scene.run(seconds, &with(SPO2, value));
+            scene.run(45, &off);
+            scene.reconnect(newest_first);
+            let priority = |scene: &Scene| {
+                scene
+                    .alarms()
+                    .iter()
+                    .find(|alarm| alarm["alarm"] == number)
+                    .map(|alarm| alarm["priority"].clone())
+            };
+            scene.run(90, &off);
+            assert_eq!(priority(&scene), Some("high".into()), "{seconds} s at {value}, {newest_first}");
+            scene.run(90, &normal());
+            assert_eq!(priority(&scene), None);
+        }
+    }
+}
