@@ -123,6 +123,10 @@ impl State {
         is_live: bool,
         now: Now,
     ) {
+        // A connection learns of its revocation later, and may pass on another person's sample in the meantime.
+        if self.devices.was_unassigned(device) && self.sessions.get(&ClientId::Wearable(device)).is_none() {
+            return;
+        }
         self.devices.entry(device, now.mono).upload(samples, is_live, now.mono);
         let (monitor, cx) = self.split();
         monitor.mark_fresh(patient);

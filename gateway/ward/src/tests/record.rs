@@ -80,6 +80,8 @@ async fn wrong_patient_readings_leave_the_score_but_their_alarm_calls_again() {
     assert_eq!(beds(&bed.ward).await[0].news2.as_ref().unwrap().shown, 3);
     bed.accept_calls();
     bed.ward.pairing().revoke_wrong_patient(&BODY.to_string(), None, None, &by()).await.unwrap();
+    let in_flight = bed.send_readings(BODY, &[(HEART, Ok(190))]).await;
+    assert!(in_flight.readings.is_empty(), "a sample that crosses the revocation is not shown");
     for _restart in 0..2 {
         bed.wait(600);
         let seen = beds(&bed.ward).await.remove(0);

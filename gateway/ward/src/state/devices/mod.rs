@@ -142,6 +142,11 @@ impl Devices {
         self.wearers.get(&device)
     }
 
+    /// Whether a device has lost its patient since start-up, and has no new one.
+    pub(crate) fn was_unassigned(&self, device: DeviceId) -> bool {
+        self.wearer(device).is_none() && self.changed_in.contains_key(&device)
+    }
+
     pub(crate) fn wearers(&self) -> BTreeMap<DeviceId, PatientId> {
         self.wearers.clone()
     }
