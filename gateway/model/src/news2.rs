@@ -403,7 +403,7 @@ impl Risk {
         match self {
             Self::Low => "nurse to review the observation frequency",
             Self::Incomplete => "record missing values",
-            Self::LowMedium => "ask a doctor to review",
+            Self::LowMedium => "ask a doctor to review urgently",
             Self::Medium => "urgent: call a doctor now",
             Self::High => "call critical care NOW; stay with the patient",
         }
