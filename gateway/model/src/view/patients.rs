@@ -114,6 +114,9 @@ pub struct MonitoringView {
     /// The patient is a child, and still has an adult's default limits.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub adult_limits: bool,
+    /// Staff have recorded observations, but the patient is a child and so has no NEWS2.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub observed_without_score: bool,
     /// A wearable with long intervals and older firmware can delay alarms by this many milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub alarm_delay_ms: Option<u64>,

@@ -203,6 +203,7 @@ impl Monitor {
             not_monitored: known.into_iter().flat_map(|known| known.coverage.stopped()).collect(),
             adult_limits: (limits.own.is_empty() || self.default_limits.contains(limits))
                 && cx.directory.is_child(patient, now),
+            observed_without_score: self.has_chart(patient) && cx.directory.is_child(patient, now),
             alarm_delay_ms: self.alarm_delay_ms(cx, patient),
             planned: self.planned(patient, now.wall),
             weight: known.and_then(|known| known.weight_view(now.wall)).map(Box::new),

@@ -67,3 +67,12 @@ async fn limits_set_on_standby_apply_to_a_spot_reading_afterwards() {
     scene.run(40, &[]);
     assert_eq!(scene.call()["value"], 100.0);
 }
+
+#[tokio::test]
+async fn child_counts_as_observed_after_a_round_without_numbers() {
+    let scene = Scene::new().await;
+    scene.make_child().await;
+    assert!(scene.bed().await["observed_without_score"].is_null());
+    scene.observe(serde_json::json!({"consciousness": "A"})).await;
+    assert_eq!(scene.bed().await["observed_without_score"], true);
+}
