@@ -72,7 +72,9 @@ fn bed(patient: &PatientView) -> Bed<'_> {
 }
 
 fn has_only_skin_temperature(patients: &[PatientView]) -> bool {
-    is_all_skin(patients.iter().map(|patient| bed(patient).number(Sign::Temperature)))
+    let mut spots = patients.iter().flat_map(|patient| &patient.monitoring.spot);
+    !spots.any(|spot| spot.sign == alarms::Sign::Temperature)
+        && is_all_skin(patients.iter().map(|patient| bed(patient).number(Sign::Temperature)))
 }
 
 fn widened<T>(row: [T; 9], pressure: T, anomaly: T) -> [T; 11] {
@@ -272,6 +274,22 @@ mod tests {
         patient.readings.iter_mut().for_each(|reading| reading.current = false);
         patient.vitals_age_ms = Some(13_000);
         assert_eq!(newest_vitals(&patient), "-- NO DATA for 13 s");
+    }
+
+    #[test]
+    fn typed_body_temperature_is_not_listed_as_skin_temperature() {
+        let mut beds = [gateway_model::fixtures::fibrillating(), gateway_model::fixtures::patient("P002")];
+        beds[0].readings.truncate(1);
+        beds[0].readings[0].quantity = quantity(KnownQuantity::SKIN_TEMPERATURE, Ok((33.0, None)));
+        beds[1].readings.clear();
+        assert!(!patients(&beds, false).contains("TEMP"));
+        let spot = r#"{"sign": "temperature", "value": 36.8, "time": "", "age_ms": 0, "beyond": false, "simulated": true}"#;
+        beds[1].monitoring.spot.push(serde_json::from_str(spot).unwrap());
+        let output = patients(&beds, false);
+        assert!(
+            ["TEMP", "36.8@", "SKIN, not body: P001"].iter().all(|part| output.contains(part)),
+            "{output}"
+        );
     }
 
     #[test]
