@@ -109,7 +109,7 @@ mod wipe;
 mod worker;
 
 use std::{
-    any::TypeId,
+    any::{Any, TypeId},
     path::{Path, PathBuf},
     sync::{Arc, atomic::AtomicBool},
     time::Duration,
@@ -176,6 +176,19 @@ pub struct Store {
     place: Arc<(PathBuf, Key)>,
     // Declared after the queues, because the threads exit only once those are dropped.
     running: Arc<StoreThreads>,
+}
+
+/// A job's result without its type. The queueing code is then compiled once, instead of for hundreds of call sites.
+type Erased = Box<dyn Any + Send>;
+type WriteJob = Box<dyn FnOnce(&WriteTx<'_>) -> Result<Erased> + Send>;
+type ReadJob = Box<dyn FnOnce(&ReadTx<'_>) -> Result<Erased> + Send>;
+
+fn erase<T: Any + Send>(value: T) -> Erased {
+    Box::new(value)
+}
+
+fn downcast<T: Any>(result: Result<Erased>) -> Result<T> {
+    result.map(|value| *value.downcast().unwrap_or_else(|_| unreachable!("the job returned this type")))
 }
 
 impl Store {
@@ -327,6 +340,18 @@ impl Store {
         F: FnOnce(&WriteTx<'_>) -> Result<T> + Send + 'static,
         T: Send + 'static,
     {
+        let job: WriteJob = Box::new(|ledger| job(ledger).map(erase));
+        // Each closure has a unique type, so its `TypeId` identifies the call site.
+        downcast(self.submit_erased(job, TypeId::of::<F>(), sort, patience).await)
+    }
+
+    async fn submit_erased(
+        &self,
+        job: WriteJob,
+        site: TypeId,
+        sort: WriteMode,
+        patience: Duration,
+    ) -> Result<Erased> {
         let _still = self.still.map(|still| still());
         // A gateway that already knows it is superseded rejects only sample writes, so that it can still write its
         // journal.
@@ -338,8 +363,7 @@ impl Store {
             }
             let beside = ledger.as_ref().ok().copied();
             let result = ledger.and_then(|ledger| ledger.in_savepoint(job));
-            // Each closure has a unique type, so its `TypeId` identifies the call site.
-            let kind = beside.map(|ledger| (TypeId::of::<F>(), ledger.device()));
+            let kind = beside.map(|ledger| (site, ledger.device()));
             let fault = result.as_ref().err().filter(|error| error.implied_health().is_some()).cloned();
             // Ignore a send failure: the caller has stopped waiting.
             Done { kind, fault, answer: Box::new(|committed| drop(sender.send(committed.and(result)))) }
@@ -403,6 +427,10 @@ impl Store {
         F: FnOnce(&ReadTx<'_>) -> Result<T> + Send + 'static,
         T: Send + 'static,
     {
+        downcast(self.read_erased(queue, Box::new(|view| job(view).map(erase))).await)
+    }
+
+    async fn read_erased(&self, queue: &mpsc::Sender<Option<Read>>, job: ReadJob) -> Result<Erased> {
         let _still = self.still.map(|still| still());
         let (sender, answer) = oneshot::channel();
         let damaged = Arc::clone(&self.damaged);
