@@ -12,11 +12,7 @@ use rustix::time::{ClockId, clock_gettime};
 pub use self::SystemTimeSource as Machine;
 
 /// The clock for elapsed time. It keeps running during suspend, so that data ages correctly while the machine sleeps.
-#[cfg(any(target_os = "linux", target_os = "android"))]
 const ELAPSED_CLOCK: ClockId = ClockId::Boottime;
-/// The clock for elapsed time. Whether it runs during suspend depends on the system; on macOS it does.
-#[cfg(not(any(target_os = "linux", target_os = "android")))]
-const ELAPSED_CLOCK: ClockId = ClockId::Monotonic;
 
 /// Where a [`Clock`] reads the time: this machine, or a simulation.
 pub trait TimeSource: Debug + Sync {

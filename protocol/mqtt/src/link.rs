@@ -39,7 +39,6 @@ trait Transport: AsyncRead + AsyncWrite + Unpin + Send + Debug {
 
 impl Transport for TcpStream {
     fn acknowledge(&self) {
-        #[cfg(target_os = "linux")]
         self.set_quickack(true).ok();
     }
 }

@@ -58,7 +58,6 @@ impl ListenAddress {
         socket.set_reuseaddr(true)?;
         // Bind to the hotspot's interface. Linux accepts any local address on any interface, which would expose the
         // page on the wired network.
-        #[cfg(target_os = "linux")]
         if let Some(interface) = &self.interface {
             socket.bind_device(Some(interface.as_bytes()))?;
         }
