@@ -1,4 +1,4 @@
-//! Provides AWS-LC's headers to SQLCipher, adding the few OpenSSL 3 functions that AWS-LC lacks.
+//! Provides AWS-LC's headers to SQLCipher, adding the few OpenSSL 3 functions that AWS-LC lacks and SQLite's options.
 
 use std::{
     env,
@@ -9,7 +9,7 @@ use std::{
 };
 
 fn main() -> Result<(), Box<dyn Error>> {
-    println!("cargo::rerun-if-changed=include/evp_mac.h");
+    println!("cargo::rerun-if-changed=include");
     // Match by prefix and suffix, because the variable's name contains AWS-LC's version.
     let aws_lc = env::vars_os()
         .find(|(name, _)| {
@@ -26,6 +26,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         }
     }
     fs::copy("include/evp_mac.h", headers.join("evp_mac.h"))?;
+    fs::copy("include/sqlite_options.h", include.join("stdarg.h"))?;
     let mut hmac = OpenOptions::new().append(true).open(headers.join("hmac.h"))?;
     writeln!(hmac, "#include <openssl/evp_mac.h>")?;
     println!("cargo::metadata=include={}", include.display());
