@@ -239,8 +239,7 @@ mod tests {
     #[test]
     fn time_zones_resolve_by_name() {
         if !std::path::Path::new("/usr/share/zoneinfo/Europe/Berlin").exists() {
-            eprintln!("SKIP: this machine has no time zones; install tzdata");
-            return;
+            return prerequisites::skip("time zones: apt install tzdata");
         }
         let berlin = TimeZone::get("Europe/Berlin").unwrap();
         let summer = Timestamp::from_second(1_790_000_000).unwrap();

@@ -77,7 +77,9 @@ impl Program {
 
     async fn signal(&self, name: &str) {
         let pid = self.child.id().unwrap().to_string();
-        assert!(Command::new("kill").args([name, &pid]).status().await.unwrap().success());
+        assert!(
+            Command::new("sh").args(["-c", &format!("kill {name} {pid}")]).status().await.unwrap().success()
+        );
     }
 
     /// Waits for the process to exit and returns its exit status and standard error.

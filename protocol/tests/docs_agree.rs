@@ -80,13 +80,11 @@ fn opcode_table_matches_code() {
 /// Runs an independent Python implementation that takes its constants and SPAKE2 from the protocol document alone.
 #[test]
 fn independent_implementation_verifies_the_vectors() {
-    let python = |arguments: &[&str]| Command::new("python3").args(arguments).output();
-    let needs = python(&["-c", "from cryptography.hazmat.primitives.asymmetric import mlkem"]);
-    if !needs.is_ok_and(|tried| tried.status.success()) {
-        println!("!!! SKIP: stranger.py needs python3 with the package cryptography, version 46 or later");
+    let Some(python) = prerequisites::python("cryptography.hazmat.primitives.asymmetric.mlkem") else {
         return;
-    }
-    let read = python(&[concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/stranger.py")]).unwrap();
+    };
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/stranger.py");
+    let read = Command::new(python).arg(script).output().unwrap();
     assert!(read.status.success(), "{}", String::from_utf8_lossy(&read.stderr));
 }
 

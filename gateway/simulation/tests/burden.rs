@@ -2,7 +2,7 @@
 //! links raise. `--nocapture` prints the figures.
 #![allow(clippy::unwrap_used, clippy::print_stderr, reason = "test helpers")]
 
-use std::{collections::BTreeMap, path::PathBuf, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use evaluate::{
     play::play,
@@ -32,11 +32,8 @@ fn has_labelled_vt(labels: &str, time: f64) -> bool {
 #[test]
 fn ordinary_recordings_call_no_more_often_than_in_the_last_release() {
     const RELEASED: usize = 2;
-    let beside = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../shared/recordings").into();
-    let root = std::env::var_os("VITALWARD_RECORDINGS").map_or(beside, PathBuf::from);
-    let Ok((found, _)) = record::find(&root) else {
-        return eprintln!("!!! SKIP: no recordings in {}; set VITALWARD_RECORDINGS", root.display());
-    };
+    let Some(root) = prerequisites::recordings("") else { return };
+    let (found, _) = record::find(&root).unwrap();
     let (mut calls, mut seconds) = (BTreeMap::<String, usize>::new(), 0);
     // Skip the collections with induced hypoxia or exercise.
     for found in found.iter().filter(|found| {

@@ -14,7 +14,7 @@
 #[path = "../../../wearable-fw/core/tests/extremes/patient.rs"]
 mod patient;
 
-use std::{path::PathBuf, time::Duration};
+use std::time::Duration;
 
 use evaluate::{
     play::play,
@@ -31,12 +31,7 @@ use wearable_core::{
 };
 
 fn recording(name: &str) -> Option<Record> {
-    let beside = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../shared/recordings").into();
-    let root = std::env::var_os("VITALWARD_RECORDINGS").map_or(beside, PathBuf::from);
-    let Ok((found, _)) = record::find(&root) else {
-        eprintln!("!!! SKIP: no recordings in {}; set VITALWARD_RECORDINGS", root.display());
-        return None;
-    };
+    let (found, _) = record::find(&prerequisites::recordings("")?).unwrap();
     let found = found.iter().find(|found| found.name.ends_with(name));
     Some(found.unwrap_or_else(|| panic!("recording {name} not found")).read().unwrap())
 }

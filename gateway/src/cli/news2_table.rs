@@ -297,13 +297,8 @@ mod tests {
     /// with falling SpO2.
     #[test]
     fn scores_match_the_reference_tables() {
-        let recordings = std::env::var("VITALWARD_RECORDINGS")
-            .unwrap_or_else(|_| concat!(env!("CARGO_MANIFEST_DIR"), "/../../shared/recordings").into());
-        let folder = Path::new(&recordings).join("news2");
-        let Ok(vectors) = std::fs::read_to_string(folder.join("news2_vectors.csv")) else {
-            println!("SKIP: no reference tables in {}; set VITALWARD_RECORDINGS", folder.display());
-            return;
-        };
+        let Some(folder) = prerequisites::recordings("news2") else { return };
+        let vectors = std::fs::read_to_string(folder.join("news2_vectors.csv")).unwrap();
         assert_eq!(scored(vectors.as_bytes()).unwrap().0.concat(), vectors);
         for entry in std::fs::read_dir(&folder).unwrap().map(Result::unwrap) {
             let text = std::fs::read_to_string(entry.path()).unwrap();

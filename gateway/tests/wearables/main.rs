@@ -102,7 +102,7 @@ async fn interrupting_a_waveform_stops_it_on_the_device() {
     let request = |seconds| Instruction::Waveform(WaveformRequest { signal: Signal::ECG, seconds });
     assert_eq!(device.instruction().await, request(600));
     let pid = watching.id().unwrap().to_string();
-    assert!(Command::new("kill").args(["-INT", &pid]).status().await.unwrap().success());
+    assert!(Command::new("sh").args(["-c", &format!("kill -INT {pid}")]).status().await.unwrap().success());
     assert_eq!(device.instruction().await, request(0));
     let (code, _, stderr) = command_output(watching).await;
     assert_eq!(

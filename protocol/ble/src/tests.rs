@@ -12,10 +12,8 @@ fn decode(characteristic: C, hex: &str) -> Option<Measurement> {
 
 #[test]
 fn published_samples_decode_to_their_expected_values() {
-    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../shared/devices/ble.jsonl");
-    let Ok(rows) = std::fs::read_to_string(file) else {
-        return eprintln!("SKIP: the vendors' samples are not in {file}");
-    };
+    let Some(file) = prerequisites::external("devices/ble.jsonl") else { return };
+    let rows = std::fs::read_to_string(file).unwrap();
     for row in rows.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()) {
         let text = |key| row[key].as_str().unwrap_or_default();
         let at = ["2a35", "2a5e", "2a5f", "2a1c", "2a37", "2a9d", "4953"]

@@ -1,6 +1,6 @@
 //! Tests of HL7 decoding, with sample messages and generated input.
 
-use std::{fs, path::Path};
+use std::fs;
 
 use jiff::{Timestamp, tz::TimeZone};
 use proptest::prelude::*;
@@ -230,10 +230,8 @@ fn alarms_among_observations_are_read_without_their_values() {
 
 #[test]
 fn published_samples_decode_to_their_expected_values() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/devices/hl7");
-    let Ok(all) = fs::read_to_string(folder.join("expected.jsonl")) else {
-        return eprintln!("SKIP: the vendors' samples are not in {}", folder.display());
-    };
+    let Some(folder) = prerequisites::external("devices/hl7") else { return };
+    let all = fs::read_to_string(folder.join("expected.jsonl")).unwrap();
     let time = |text: &Value| {
         let text = text.as_str()?;
         Some(text.parse().or_else(|_| format!("{text}Z").parse::<Timestamp>()).unwrap().as_millisecond())

@@ -271,8 +271,7 @@ mod tests {
     #[test]
     fn pulse_count_matches_priority_and_higher_priority_wins() {
         let Some(mut room) = TestSoundServer::start() else {
-            eprintln!("SKIP: alarm sounds were not tested; install pulseaudio");
-            return;
+            return prerequisites::skip("pulseaudio: apt install pulseaudio");
         };
         for (priority, pulses) in [(Priority::High, 10), (Priority::Medium, 3), (Priority::Low, 1)] {
             assert_eq!(room.pulses(|speaker| speaker.play(priority)), pulses, "{priority:?}");

@@ -6,8 +6,6 @@
     reason = "test helpers may panic"
 )]
 
-use std::path::Path;
-
 use proptest::prelude::*;
 use protocol::vitals::Decimal;
 use vitalward_pico::{
@@ -49,10 +47,8 @@ fn cipher_matches_sp_800_38a_cbc_vectors() {
 
 #[test]
 fn captures_round_trip_byte_for_byte() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/pico");
-    let Ok(keys) = std::fs::read_to_string(folder.join("DEVICES_KEYS.txt")) else {
-        return eprintln!("SKIP: there are no captures in {}", folder.display());
-    };
+    let Some(folder) = prerequisites::external("pico") else { return };
+    let keys = std::fs::read_to_string(folder.join("DEVICES_KEYS.txt")).unwrap();
     let keys = parse_file(&keys).unwrap();
     assert!(keys.len() == 5 && keys.values().all(Key::is_sample) && !key().is_sample());
     for (file, id, count) in [

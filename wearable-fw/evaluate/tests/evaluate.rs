@@ -10,11 +10,7 @@
     reason = "test helpers may panic, cast synthetic samples and print skip notices"
 )]
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-    process::Command,
-};
+use std::{fs, path::Path, process::Command};
 
 use clap::ValueEnum;
 use evaluate::{Options, goals::Set};
@@ -467,37 +463,17 @@ fn rhythm_cases_are_scored_and_failures_listed() {
     );
 }
 
-/// Returns the directory of real recordings, or prints a skip notice if it is missing.
-fn real_recordings() -> Option<PathBuf> {
-    let beside = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/recordings");
-    let root = std::env::var_os("VITALWARD_RECORDINGS").map_or(beside, PathBuf::from);
-    if root.is_dir() {
-        return Some(root);
-    }
-    eprintln!("!!! SKIP: no recordings in {}; set VITALWARD_RECORDINGS", root.display());
-    None
-}
-
 #[test]
 fn metrics_match_the_independent_scorer() {
-    let Some(root) = real_recordings() else { return };
-    let scorer = root.join("../tools/score.py");
-    if !scorer.is_file() {
-        eprintln!("!!! SKIP: no scorer in {}", scorer.display());
-        return;
-    }
+    let Some(root) = prerequisites::recordings("") else { return };
+    let Some(scorer) = prerequisites::recordings("../tools/score.py") else { return };
+    let Some(python) = prerequisites::python("sys") else { return };
     let folder = tempfile::tempdir().unwrap();
     let detections = Some(folder.path().to_owned());
     let sets = Set::value_variants().iter().copied().filter(|set| *set != Set::Rhythm).collect();
     let (_, document) = json(Options { recordings: Some(root), sets, detections, ..Options::default() });
     let manifest = folder.path().join("manifest.csv");
-    let output = match Command::new("python3").arg(&scorer).arg("run").arg(&manifest).output() {
-        Ok(output) => output,
-        Err(error) => {
-            eprintln!("!!! SKIP: cannot run python3: {error}");
-            return;
-        }
-    };
+    let output = Command::new(&python).arg(&scorer).arg("run").arg(&manifest).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let mut compared = 0;
     let manifest = fs::read_to_string(manifest).unwrap();

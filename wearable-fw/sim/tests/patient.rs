@@ -2,8 +2,6 @@
 //! readings that cannot be measured.
 #![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
-use std::path::{Path, PathBuf};
-
 use wearable::{
     act::{Body, Change},
     patient::Patient,
@@ -57,17 +55,8 @@ fn bundled_ecg_heart_rate_matches_record_208() {
 
 #[test]
 fn heart_rate_follows_the_reference_beats() {
-    let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let folder =
-        std::env::var_os("VITALWARD_RECORDINGS").map_or_else(|| "../shared/recordings".into(), PathBuf::from);
-    let path = repository.join(folder).join("mitdb/m208_5min.beats.csv");
-    let Ok(text) = std::fs::read_to_string(&path) else {
-        println!(
-            "SKIP heart_rate_follows_the_reference_beats: no {}; set VITALWARD_RECORDINGS",
-            path.display()
-        );
-        return;
-    };
+    let Some(path) = prerequisites::recordings("mitdb/m208_5min.beats.csv") else { return };
+    let text = std::fs::read_to_string(path).unwrap();
     let beats: Vec<f64> =
         text.lines().skip(1).map(|line| line.split(',').nth(1).unwrap().parse().unwrap()).collect();
     let mut errors = Vec::new();

@@ -82,7 +82,7 @@ fn backup_updates_automatically_and_opens_with_recovery_key() {
 
 #[test]
 fn full_backup_drive_is_reported_and_keeps_the_last_backup() {
-    let Some(namespace) = namespace() else { return skipped("the full backup drive test") };
+    let Some(namespace) = namespace() else { return skipped() };
     let spot = TestHost::new();
     let stick = spot.path().join("stick");
     fs::create_dir(&stick).unwrap();

@@ -122,16 +122,8 @@ fn simulator_bounds_its_backlog_and_runs_10000_monitors() {
 }
 
 /// Starts `peer.py` in `role`. Returns `None` if its Python packages are missing.
-#[expect(clippy::print_stderr, reason = "a skipped test prints the reason")]
 fn peer(site: &BrokerSetup, role: &str) -> Option<Program> {
-    let python = std::env::var("VITALWARD_PYTHON").unwrap_or_else(|_| "python3".into());
-    let imports = Command::new(&python).args(["-c", "import ascon, paho.mqtt.enums"]).output();
-    if !imports.is_ok_and(|output| output.status.success()) {
-        eprintln!(
-            "SKIP: {python} cannot import ascon and paho-mqtt 2: pip install ascon==0.0.9 paho-mqtt==2.2.0"
-        );
-        return None;
-    }
+    let python = prerequisites::python("ascon, paho.mqtt.enums")?;
     let mut command = Command::new(python);
     command
         .args(["-uc", include_str!("support/peer.py"), role, &site.port.to_string()])

@@ -1,7 +1,7 @@
 //! Runs the wearable firmware on an emulated Cortex-M3 (with button, thermometer, EEPROMs and SD card) against a real
 //! gateway. `.ci/board` builds the loader and image and sets the environment variables; without them, the tests print
 //! SKIP.
-#![expect(clippy::print_stdout, reason = "skips and memory use are printed for the CI log")]
+#![expect(clippy::print_stdout, reason = "memory use is printed for the CI log")]
 
 mod update;
 
@@ -47,14 +47,10 @@ struct Board {
 }
 
 impl Bench {
-    /// Prints SKIP and returns `None` if the emulator or image is not configured.
-    fn new(test: &str) -> Option<Self> {
+    /// Returns `None` if the emulator or image is not configured.
+    fn new() -> Option<Self> {
         let [qemu, image] = [QEMU, IMAGE].map(|name| {
-            let given = std::env::var_os(name);
-            if given.is_none() {
-                println!("SKIP {test}: {name} is not set; run .ci/board, which sets it");
-            }
-            given
+            prerequisites::or_skip(std::env::var_os(name), "QEMU and the board's image: run .ci/board")
         });
         let bench = Self { qemu: qemu?, image: image?.into(), place: TestHost::new() };
         std::fs::write(bench.card(), vec![0xff; CARD_BYTES]).unwrap();
@@ -232,7 +228,7 @@ fn newest(ward: &Ward, name: &str) -> Value {
 
 #[test]
 fn board_pairs_measures_and_keeps_samples_over_power_loss() {
-    let Some(bench) = Bench::new("the board lifecycle test") else { return };
+    let Some(bench) = Bench::new() else { return };
     let mut ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     let mut board = bench.power_on(&bench.image, &ward.wearables);
@@ -272,7 +268,7 @@ fn board_pairs_measures_and_keeps_samples_over_power_loss() {
 
 #[test]
 fn board_detects_ventricular_flutter() {
-    let Some(bench) = Bench::new("the board's rhythm test") else { return };
+    let Some(bench) = Bench::new() else { return };
     let ward = Ward::open();
     ward.cli_json(&["patient", "add", "Patient A"]);
     let mut board = bench.power_on(&bench.image_in_flutter(), &ward.wearables);

@@ -147,9 +147,7 @@ fn records_arrive_once_after_a_network_partition() {
     let Some(way) =
         ways.into_iter().find(|way| unshare(way).arg("true").output().is_ok_and(|out| out.status.success()))
     else {
-        return print_uncaptured(
-            "SKIP: a split needs a network namespace of its own (root, or user namespaces), and: apt-get install nftables iproute2",
-        );
+        return prerequisites::skip(prerequisites::NETWORK_NAMESPACES);
     };
     if is_installed() {
         let mut inside = unshare(way);

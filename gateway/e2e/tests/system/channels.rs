@@ -1,6 +1,6 @@
 //! Notifications through real ntfy and SMTP servers and a mock webhook receiver; on-call rotas and quiet hours.
 
-use std::{fs, process::Command};
+use std::fs;
 
 use aws_lc_rs::hmac;
 use base64::{Engine, engine::general_purpose::STANDARD};
@@ -55,12 +55,8 @@ fn call_for_help(ward: &Ward) -> String {
 }
 
 /// Starts an ntfy server that requires the token in `ntfy.token`, and returns it with its URL.
-#[expect(clippy::print_stderr, reason = "a skipped test prints the reason")]
 pub(crate) fn ntfy(spot: &TestHost) -> Option<(Program, String)> {
-    if Command::new("ntfy").arg("--help").output().is_err() {
-        eprintln!("SKIP: there is no ntfy on the path: micromamba create -p DIR -c conda-forge ntfy");
-        return None;
-    }
+    prerequisites::program("ntfy", "micromamba install -c conda-forge ntfy")?;
     let (address, folder) = (format!("127.0.0.1:{}", free_port()), spot.path().display());
     // The password hash is a dummy that matches no password.
     let settings = json!({
@@ -268,10 +264,7 @@ fn webhook_gets_signed_events_in_order_after_an_outage() {
 
 #[test]
 fn alarm_email_uses_starttls_and_a_password() {
-    let python = std::env::var("VITALWARD_PYTHON").unwrap_or_else(|_| "python3".into());
-    if !Command::new(&python).args(["-c", "import aiosmtpd"]).output().is_ok_and(|ran| ran.status.success()) {
-        return eprintln!("SKIP: {python} cannot import aiosmtpd: pip install -r .ci/requirements.txt");
-    }
+    let Some(python) = prerequisites::python("aiosmtpd") else { return };
     let (spot, own) =
         (TestHost::new(), rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap());
     let [certificate, key] = ["ca.pem", "key.pem"].map(|name| spot.path().join(name).display().to_string());

@@ -44,7 +44,7 @@ fn assert_alert_reaches_all(ward: &Ward, text: &str) {
 fn full_disk_clock_jump_and_suspend_lose_no_records() {
     let clock = AdjustableClock::new();
     let Some(mut ward) = on_a_small_disk(TestHost::new().with(&clock), &[]) else {
-        return skipped("the combined faults test");
+        return skipped();
     };
     let patients = BEDS.map(|id| ward.pair(id, &["--acknowledge"]));
     let wearables = BEDS.map(|id| ward.pair_wearable(&format!("W-{id}"), id, &[]));

@@ -318,7 +318,7 @@ fn commands_find_the_right_gateway_in_any_data_directory() {
     let works =
         |way: &[&str]| Command::new("unshare").args(way).arg("true").status().is_ok_and(|s| s.success());
     let Some((alone, join)) = ways.into_iter().find(|(way, _)| works(way)) else {
-        return skipped("the gateway discovery test");
+        return skipped();
     };
     let spot = TestHost::new();
     let at = |name: &str| spot.path().join(name).to_str().unwrap().to_owned();

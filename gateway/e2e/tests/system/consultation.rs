@@ -265,7 +265,7 @@ fn released_client_gets_each_message_once_as_a_notice() {
 #[test]
 fn emergency_access_works_on_full_disk_and_notifies_later() {
     if namespace().is_none() {
-        return skipped("an emergency access on a full disk");
+        return skipped();
     }
     let Some(ward) = on_a_small_disk(TestHost::new(), &[]) else { return };
     let folder = ward.seen_folder().display().to_string();

@@ -239,8 +239,7 @@ fn credential_survives_key_rotation_and_can_be_replaced() {
 #[test]
 fn token_and_pin_are_required_to_start_but_not_to_restore() {
     if !Path::new(SOFTHSM).exists() {
-        let skipped = "\n*** SKIP: the PKCS#11 token test needs SoftHSM2 (apt-get install softhsm2) ***\n\n";
-        return std::io::stderr().write_all(skipped.as_bytes()).unwrap();
+        return prerequisites::skip("SoftHSM: apt install softhsm2");
     }
     let clinic = Clinic::new();
     let tokens = clinic.ward.spot.path().join("tokens");

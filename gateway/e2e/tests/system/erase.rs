@@ -187,7 +187,7 @@ fn erasure_completes_after_a_crash() {
 
 #[test]
 fn released_patient_data_can_be_erased() {
-    for release in releases::all() {
+    for release in releases::data() {
         let ward = upgraded(&release);
         let (key, others) = (key_of_p001(&ward), ward.cli_json(&["vitals", "P002", "--last", "1000000"]));
         ward.cli_json(&["patient", "discharge", "P001", "--yes"]);

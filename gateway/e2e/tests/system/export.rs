@@ -2,7 +2,6 @@
 
 use std::{
     fs,
-    io::{self, Write},
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
     process::Command,
@@ -266,7 +265,7 @@ pub(crate) fn upgraded(release: &Path) -> Ward {
 
 #[test]
 fn released_data_can_be_exported() {
-    for release in releases::all() {
+    for release in releases::data() {
         let ward = upgraded(&release);
         let file = exported(&ward, "P001", "record.jsonl", &[]);
         has_samples(&file, &ward.cli_json(&["vitals", "P001", "--last", "1000000"]));
@@ -293,9 +292,8 @@ fn import_into_spreadsheet(table: &Path, language: u32) -> String {
 
 #[test]
 fn csv_imports_identically_in_english_german_and_french() {
-    if Command::new("soffice").arg("--version").output().is_err() {
-        let skipped = "\n*** SKIPPED: the spreadsheet test needs soffice (libreoffice-calc-nogui) ***\n\n";
-        return io::stderr().write_all(skipped.as_bytes()).unwrap();
+    if prerequisites::program("soffice", "apt install libreoffice-calc-nogui").is_none() {
+        return;
     }
     let ward = Ward::open();
     let _stay = populate_record(&ward);

@@ -25,15 +25,8 @@ fn assert_prints(output: &str, parts: &[&str]) {
 }
 
 /// A Python that has both libraries.
-#[expect(clippy::print_stderr, reason = "a skipped test prints the reason")]
 fn python() -> Option<String> {
-    let python = std::env::var("VITALWARD_PYTHON").unwrap_or_else(|_| "python3".into());
-    if Command::new(&python).args(["-c", "import hl7, hl7apy"]).output().is_ok_and(|ran| ran.status.success())
-    {
-        return Some(python);
-    }
-    eprintln!("SKIP: {python} cannot import hl7 and hl7apy: pip install -r .ci/requirements.txt");
-    None
+    prerequisites::python("hl7, hl7apy")
 }
 
 /// Sends messages, and returns the MSA segment of each valid acknowledgement.

@@ -218,7 +218,7 @@ fn future_timestamps_are_accepted_with_a_warning() {
 #[test]
 fn full_disk_keeps_readings_live_and_queued_on_the_broker() {
     if namespace().is_none() {
-        return skipped("the MQTT monitor test with a full disk");
+        return skipped();
     }
     let device = Device::new(1);
     let Some(hospital) = Hospital::with(&[&device], "", |options| on_a_small_disk(TestHost::new(), options))

@@ -39,7 +39,7 @@ fn normalised_events(lines: &[Value]) -> Vec<Value> {
 fn reader_gets_every_row_once_after_full_disk_and_a_week() {
     let clock = AdjustableClock::new();
     let Some(ward) = on_a_small_disk(TestHost::new().with(&clock), &[]) else {
-        return skipped("the offline reader test");
+        return skipped();
     };
     let first = unread_rows(&ward, "journal");
     assert_eq!(first[0]["event"], "started");

@@ -90,6 +90,9 @@ fn captured_traffic_is_stored_and_flagged_when_replayed() {
 
 #[test]
 fn legacy_port_is_closed_unless_configured() {
+    if prerequisites::program("ss", "apt install iproute2").is_none() {
+        return;
+    }
     let sockets = |ward: &Ward| {
         let listening = ward.spot.run("ss", &["-Hltnp"]).text();
         listening.matches(&format!("pid={},", ward.gateway().id())).count()
@@ -251,7 +254,7 @@ fn records_are_shown_on_full_disk_and_stored_later() {
     let spot = TestHost::new();
     let settings = spot.legacy_settings(&keys(1..2), ONE_PATIENT);
     let Some(ward) = on_a_small_disk(spot, &["--config", &settings]) else {
-        return skipped("the legacy device test with a full disk");
+        return skipped();
     };
     let on = sending(ward.pico(1), "36.600");
     ward.wait_for_samples("P001", 1);

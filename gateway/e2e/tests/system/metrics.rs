@@ -231,7 +231,7 @@ fn health_reports_a_full_disk() {
     let spot = TestHost::new();
     let file = port::write(&spot, SETTINGS, "");
     let Some(ward) = storage::on_a_small_disk(spot, &["--config", &file]) else {
-        return storage::skipped("the health test with a full disk");
+        return storage::skipped();
     };
     let _patient = ward.pair("P001", &[]);
     let _wearable = ward.pair_wearable("W1", "P001", &["--speed", "100"]);

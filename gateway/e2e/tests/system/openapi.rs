@@ -25,7 +25,7 @@ fn generated_client_signs_in_observes_and_alerts() {
     let arguments =
         [&web["url"], &doctor["name"], &doctor["pin"], &web["link"]].map(|text| text.as_str().unwrap());
     let script = include_str!("support/openapi_client.py");
-    let Some(result) = python(&ward.spot, "openapi-python-client jsonschema", script, &arguments) else {
+    let Some(result) = python(&ward.spot, "openapi_python_client, jsonschema", script, &arguments) else {
         return;
     };
     assert_eq!(result, json!({"role": "doctor", "observed": "P001", "reached": 1}));

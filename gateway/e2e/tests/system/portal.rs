@@ -4,7 +4,6 @@ use std::{
     fs,
     io::{Read, Write},
     net::TcpStream,
-    process::Command,
     sync::Arc,
 };
 
@@ -259,8 +258,8 @@ fn chosen_port_is_kept_for_the_next_start() {
 
 #[test]
 fn certificate_is_obtained_by_acme_and_survives_a_restart() {
-    if Command::new("pebble").arg("-h").output().is_err() {
-        return eprintln!("SKIP: there is no pebble on the path: apt-get install pebble");
+    if prerequisites::program("pebble", "apt install pebble").is_none() {
+        return;
     }
     let (spot, [acme, management, dns, dns_management, portal]) =
         (TestHost::new(), [(); 5].map(|()| free_port()));

@@ -14,16 +14,11 @@ use crate::support::{
 const SECRET: &str = "7Qm2xK9vLp4Rz8Tn1Wc6Yb3Hd5Fg0JsA";
 
 /// Runs a Python script and returns the JSON that it prints, or `None` if a package is missing.
-#[expect(clippy::print_stderr, reason = "a skipped test prints the reason")]
-pub(crate) fn python(spot: &TestHost, packages: &str, script: &str, arguments: &[&str]) -> Option<Value> {
-    let python = std::env::var("VITALWARD_PYTHON").unwrap_or_else(|_| "python3".into());
+pub(crate) fn python(spot: &TestHost, modules: &str, script: &str, arguments: &[&str]) -> Option<Value> {
+    let python = prerequisites::python(modules)?;
     let ran =
         spot.command(&python, &["-c", script]).args(arguments).current_dir(spot.path()).output().unwrap();
     let err = String::from_utf8_lossy(&ran.stderr);
-    if let Some(cause) = err.lines().find(|line| line.starts_with("ModuleNotFoundError")) {
-        eprintln!("SKIP: {cause}; run: {python} -m pip install {packages}");
-        return None;
-    }
     assert!(ran.status.success(), "{err}");
     Some(serde_json::from_slice(&ran.stdout).unwrap())
 }
@@ -139,7 +134,7 @@ print(json.dumps({'good': old(), 'bad': {
     let spot = TestHost::new();
     let ward = Ward::open_with(&["--config", &hs256_config(&spot, SECRET)]);
     let (https, ours) = (Https::to(&ward), token(&ward, "scorer", "1h"));
-    let Some(made) = python(&spot, "pyjwt cryptography", SCRIPT, &[&ours, SECRET]) else { return };
+    let Some(made) = python(&spot, "jwt, cryptography", SCRIPT, &[&ours, SECRET]) else { return };
     let theirs = made["good"].as_str().unwrap();
     for good in [theirs, &ours] {
         assert_eq!(https.post("/predict", good, &vitals(72).write()).1["status"], "scored");
@@ -185,7 +180,7 @@ print(json.dumps([spearmanr(ours, theirs)[0], abs(theirs - ours).mean()]))";
     let ours: Vec<f64> = new.iter().map(|row| score::of(&row.map(Some)).unwrap().original).collect();
     fs::write(ward.spot.path().join("training.csv"), set).unwrap();
     fs::write(ward.spot.path().join("new.json"), json!([new, ours]).to_string()).unwrap();
-    let Some(output) = python(&ward.spot, "scikit-learn", SCRIPT, &[]) else { return };
+    let Some(output) = python(&ward.spot, "sklearn", SCRIPT, &[]) else { return };
     let [rank, apart]: [f64; 2] = serde_json::from_value(output).unwrap();
     let message = format!("rank correlation with scikit-learn {rank:.3}, mean difference {apart:.3}");
     writeln!(std::io::stderr(), "{message}").unwrap();

@@ -16,14 +16,6 @@ use crate::support::{Program, Proxy, TestHost, Ward, program::path_of};
 /// Launcher that enables multicast DNS. It stays on loopback, because all programs listen only there.
 const WITH_MDNS: [&str; 2] = ["env", "VITALWARD_MDNS=on"];
 
-fn skipped(package: &str) {
-    writeln!(
-        std::io::stderr(),
-        "\n*** SKIPPED: part of a provisioning test needs the package {package} ***\n"
-    )
-    .ok();
-}
-
 fn start_unprovisioned(ward: &Ward, name: &str) -> Program {
     let mut command = ward.spot.command("wearable", &["--name", name, "--provision", "--headless"]);
     command.env("VITALWARD_MDNS", "on");
@@ -96,7 +88,7 @@ fn a_scan_provisions_a_wearable_and_vitals_arrive() {
         .output()
     {
         Ok(verified) => assert!(verified.status.success(), "{verified:?}"),
-        Err(_) => skipped("openssl"),
+        Err(_) => prerequisites::skip("openssl: apt install openssl"),
     }
 }
 
@@ -155,7 +147,7 @@ fn terminal_qr_code_is_readable_by_zbarimg() {
         .arg(file)
         .output()
     else {
-        return skipped("zbar-tools");
+        return prerequisites::skip("zbar-tools: apt install zbar-tools");
     };
     ward.cli_json(&["provision", "start"]);
     let scan = ward.spot.command("gateway", &["provision", "scan", "-"]);

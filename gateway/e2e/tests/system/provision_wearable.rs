@@ -211,7 +211,7 @@ fn provisioned_fleet_restarts_without_codes_or_address() {
 
 #[test]
 fn released_wearable_data_survives_reprovisioning() {
-    for release in releases::all() {
+    for release in releases::data() {
         let ward = Ward::launched(releases::unpacked(&release), &[], &[]);
         let wearable = start(&ward.spot, &["--gateway", &ward.wearables]);
         wearable.wait(&json!({"event": "session"}));

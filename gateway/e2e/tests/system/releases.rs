@@ -4,9 +4,9 @@ mod contracts;
 
 use std::{
     fs,
-    io::{self, Write},
     mem::discriminant,
     path::{Path, PathBuf},
+    process::Command,
 };
 
 use serde_json::{Value, json};
@@ -19,52 +19,58 @@ use crate::{
 /// The commit of the first release, for tests that must allow for features that it lacks.
 pub(crate) const FIRST: &str = "a6d06a1";
 
-/// Returns each release's directory. `VITALWARD_RELEASES` lists where to look, separated like `PATH`.
-pub(crate) fn all() -> Vec<PathBuf> {
-    find("release", |_| true)
+/// Returns each release's directory of data and recorded responses, which is in the repository.
+pub(crate) fn data() -> [PathBuf; 2] {
+    [FIRST, "870ad3f"].map(fixtures)
 }
 
-/// Returns the directory of the release built from `commit`, if it is available.
-pub(crate) fn named(commit: &str) -> Vec<PathBuf> {
-    find(&format!("release {commit}"), |release| release.ends_with(commit))
+fn fixtures(commit: impl AsRef<Path>) -> PathBuf {
+    prerequisites::repository().join("tests/releases").join(commit)
 }
 
 /// Returns the releases that have an index of recorded responses and routes, a backup and exported files.
-fn indexed() -> Vec<PathBuf> {
-    find("release with an index.json", |release| release.join("index.json").exists())
+fn indexed() -> impl Iterator<Item = PathBuf> {
+    data().into_iter().filter(|release| !release.ends_with(FIRST))
 }
 
-fn find(what: &str, is_wanted: impl Fn(&Path) -> bool) -> Vec<PathBuf> {
-    let root = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."));
+/// Returns the directories of the released programs that are available.
+pub(crate) fn all() -> Vec<PathBuf> {
+    data().iter().filter_map(|release| programs(release)).collect()
+}
+
+/// Returns the directory of the programs built from `commit`, if it is available.
+pub(crate) fn named(commit: &str) -> Vec<PathBuf> {
+    Vec::from_iter(programs(Path::new(commit)))
+}
+
+/// Finds a release's programs. `VITALWARD_RELEASES` lists where to look, separated like `PATH`.
+fn programs(release: &Path) -> Option<PathBuf> {
     let places = std::env::var_os("VITALWARD_RELEASES")
         .unwrap_or_else(|| "../shared/releases:../shared/releases-next".into());
-    let entries =
-        std::env::split_paths(&places).filter_map(|place| fs::read_dir(root.join(place)).ok()).flatten();
-    let mut found: Vec<PathBuf> =
-        entries.map(|entry| entry.unwrap().path()).filter(|path| path.is_dir() && is_wanted(path)).collect();
-    found.sort_by(|a, b| a.file_name().cmp(&b.file_name()));
-    found.dedup_by(|a, b| a.file_name() == b.file_name());
-    if found.is_empty() {
-        let skipped = format!(
-            "\n!!! SKIP: no {what} in {}: compatibility with it is NOT checked. Set VITALWARD_RELEASES.\n\n",
-            places.display()
-        );
-        // Write to stderr directly, because the test harness hides the output of passing tests.
-        io::stderr().write_all(skipped.as_bytes()).unwrap();
-    }
-    found
+    let found = std::env::split_paths(&places)
+        .map(|place| prerequisites::repository().join(place).join(release.file_name().unwrap()))
+        .find(|path| path.is_dir());
+    prerequisites::or_skip(found, "released programs: set VITALWARD_RELEASES; see tests/releases/README.md")
 }
 
 /// Unpacks a release's recorded data into a new home directory.
 pub(crate) fn unpacked(release: &Path) -> TestHost {
-    let (spot, data) = (TestHost::new(), release.join("data.tar.xz"));
-    spot.run("tar", &["-xJf", data.to_str().unwrap(), "-C", spot.path().to_str().unwrap()])
+    let (spot, data) = (TestHost::new(), fixtures(release.file_name().unwrap()).join("data.tar.gz"));
+    spot.run("tar", &["-xzf", data.to_str().unwrap(), "-C", spot.path().to_str().unwrap()])
         .assert_exit(0, &[]);
     spot
 }
 
+/// Returns the recorded output of a release's command.
+fn recorded(release: &Path, name: &str) -> String {
+    let output =
+        Command::new("tar").arg("-xOzf").arg(release.join("output.tar.gz")).arg(name).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
 fn recorded_json(release: &Path, name: &str) -> Value {
-    serde_json::from_slice(&fs::read(release.join(name)).unwrap()).unwrap()
+    serde_json::from_str(&recorded(release, name)).unwrap()
 }
 
 /// JSON fields that are absent while no device is connected or no staff member is being notified of an alarm.
@@ -107,7 +113,7 @@ pub(crate) fn released(ward: &Ward, release: &Path, program: &str, arguments: &[
 
 #[test]
 fn released_data_and_clients_work_without_pairing_again() {
-    for release in all() {
+    for release in data() {
         let ward = Ward::launched(unpacked(&release), &[], &[]);
 
         for (command, name) in [("status", "status.json"), ("patients", "patients.json")] {
@@ -143,7 +149,9 @@ fn released_data_and_clients_work_without_pairing_again() {
         ward.cli(&["settings", "--wearable", "W001", "--sample", "1s", "--upload", "1s"]).assert_exit(0, &[]);
         // Against the current gateway, run the released clients, then the current ones on the same data, then the
         // released ones again.
-        for version in [Some(&*release), None, Some(&*release)] {
+        let old = programs(&release);
+        let old = old.as_deref().map(Some);
+        for version in old.into_iter().chain([None]).chain(old) {
             let start = |program: &str, arguments: &[&str]| match version {
                 Some(release) => released(&ward, release, program, arguments),
                 None => ward.spot.start(program, arguments),

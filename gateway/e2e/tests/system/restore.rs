@@ -203,7 +203,7 @@ fn restore_waits_for_a_backup_write_in_progress() {
 
 #[test]
 fn restore_reports_a_full_target_disk() {
-    let Some(namespace) = namespace() else { return skipped("the restore test with a full disk") };
+    let Some(namespace) = namespace() else { return skipped() };
     let (ward, words) = stopped_with_backup();
     let (stick, new) = (ward.spot.path().join("stick"), ward.spot.path().join("new"));
     fs::create_dir(&new).unwrap();
@@ -223,7 +223,7 @@ fn restore_explains_a_backup_owned_by_another_user() {
     let unprivileged = ["--reuid=65534", "--regid=65534", "--clear-groups"];
     if !Command::new("setpriv").args(unprivileged).arg("true").output().is_ok_and(|out| out.status.success())
     {
-        return skipped("the test of another user's backup");
+        return prerequisites::skip("a second user: run as root");
     }
     let spot = TestHost::new();
     let stick = spot.path().join("stick");

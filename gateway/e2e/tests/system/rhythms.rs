@@ -1,9 +1,6 @@
 //! A recorded cardiac arrest, played through the real programs.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-};
+use std::{fs, path::PathBuf};
 
 use serde_json::json;
 
@@ -14,16 +11,8 @@ const ONSET: u32 = 60;
 const START: u32 = 35;
 
 /// An excerpt of the CU Ventricular Tachyarrhythmia Database.
-#[expect(clippy::print_stderr, reason = "a skipped test prints the reason")]
 fn record() -> Option<PathBuf> {
-    let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let folder = std::env::var_os("VITALWARD_RECORDINGS").unwrap_or_else(|| "../shared/recordings".into());
-    let record = repository.join(folder).join("rhythms/cudb/cu01.hea");
-    if !record.is_file() {
-        eprintln!("SKIP: {} is missing; set VITALWARD_RECORDINGS", record.display());
-        return None;
-    }
-    Some(record)
+    prerequisites::recordings("rhythms/cudb/cu01.hea")
 }
 
 #[test]

@@ -144,7 +144,7 @@ fn network_file_system_is_reported_as_unsuitable() {
     let server = Path::new("/usr/lib/openssh/sftp-server");
     let (spot, has_client) = (TestHost::new(), Command::new("sshfs").arg("--version").output().is_ok());
     let Some(namespace) = namespace().filter(|_| server.exists() && has_client) else {
-        return skipped("the network file system test, besides sshfs and sftp-server,");
+        return prerequisites::skip("sshfs: apt install sshfs openssh-sftp-server, and run as root");
     };
     // Connect sshfs directly to `sftp-server` through pipes, without a network.
     let served = "mkdir far near && printf '#!/bin/sh\nexec /usr/lib/openssh/sftp-server' > ssh && chmod +x ssh &&
@@ -170,15 +170,13 @@ pub(crate) fn namespace() -> Option<&'static [&'static str]> {
 }
 
 /// Reports that a test was skipped because namespaces are unavailable.
-pub(crate) fn skipped(test: &str) {
-    let skipped = format!("\n*** SKIPPED: {test} needs namespaces of its own (root, or unshare -r) ***\n\n");
-    // Write to stderr directly, because the test harness captures `eprintln!`.
-    std::io::stderr().write_all(skipped.as_bytes()).unwrap();
+pub(crate) fn skipped() {
+    prerequisites::skip("mount namespaces: run as root, or allow `unshare -r`");
 }
 
 #[test]
 fn full_disk_at_start_up_is_reported() {
-    let Some(namespace) = namespace() else { return skipped("the start-up test with a full disk") };
+    let Some(namespace) = namespace() else { return skipped() };
     let mut ward = Ward::open();
     ward.gateway().signal("TERM");
     ward.take_gateway().end().assert_exit(0, &[]);
@@ -205,7 +203,7 @@ fn full_disk_at_start_up_is_reported() {
 
 #[test]
 fn client_on_read_only_disk_shows_alerts_without_receipts() {
-    let Some(namespace) = namespace() else { return skipped("the read-only disk test") };
+    let Some(namespace) = namespace() else { return skipped() };
     let ward = Ward::open();
     let patient = ward.pair("P001", &[]);
     patient.signal("TERM");
@@ -271,7 +269,7 @@ pub(crate) fn fill_while<F: FnOnce()>(ward: &Ward, sent: F) -> impl FnOnce() + u
 
 #[test]
 fn full_disk_raises_alarm_and_recovers_without_data_loss() {
-    let Some(ward) = on_a_small_disk(TestHost::new(), &[]) else { return skipped("the full disk test") };
+    let Some(ward) = on_a_small_disk(TestHost::new(), &[]) else { return skipped() };
     let patient = ward.pair("P001", &[]);
     let wearable = ward.pair_wearable("W1", "P001", &["--speed", "100"]);
     more_acknowledgements(&wearable, 5);

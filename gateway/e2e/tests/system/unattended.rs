@@ -121,10 +121,7 @@ fn clients_rediscover_a_gateway_whose_address_changed() {
     let (Some(clinic), Some(home)) =
         (Machine::new("--net", clinic), Machine::new("--net", "ip link set lo up"))
     else {
-        eprintln!(
-            "SKIP: cannot create a network namespace; it needs root and iproute2 (apt-get install iproute2)"
-        );
-        return;
+        return prerequisites::skip(prerequisites::NETWORK_NAMESPACES);
     };
     let run =
         |machine: &Machine, script: &str| machine.start("sh", &["-ec", script]).end().assert_exit(0, &[]);
@@ -164,10 +161,7 @@ fn service_restarts_after_a_signal_but_not_after_stop() {
                    for i in $(seq 100); do systemctl --user is-system-running >&2 && break; sleep 0.1; done; \
                    systemctl --user is-system-running >&2";
     let Some(machine) = Machine::new("--mount", systemd) else {
-        eprintln!(
-            "SKIP: cannot start a private systemd; it needs root and systemd (apt-get install systemd)"
-        );
-        return;
+        return prerequisites::skip("a private systemd: apt install systemd, and run as root");
     };
     let home = machine.spot.path().display().to_string();
     let run = |program: &str, arguments: &[&str]| {

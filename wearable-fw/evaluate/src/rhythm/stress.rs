@@ -7,10 +7,7 @@
     reason = "sample values and indices are small enough for their integer types"
 )]
 
-use std::{
-    f64::consts::TAU,
-    path::{Path, PathBuf},
-};
+use std::{f64::consts::TAU, path::Path};
 
 use alarms::Priority;
 use wearable::{
@@ -115,11 +112,8 @@ fn alarm_delay(case: &Case, before: impl Fn(f64) -> f64, vf: impl Fn(f64) -> f64
 
 #[test]
 fn disturbed_fibrillation_raises_an_alarm_in_time() {
-    let beside = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../shared/recordings").into();
-    let root = std::env::var_os("VITALWARD_RECORDINGS").map_or(beside, PathBuf::from);
-    let Some(list) = cases::find(&root) else {
-        return eprintln!("!!! SKIP: no recordings in {}; set VITALWARD_RECORDINGS", root.display());
-    };
+    let Some(root) = prerequisites::recordings("") else { return };
+    let list = cases::find(&root).unwrap();
     let cases = cases::read(&list).unwrap();
     let records = |group| -> Vec<_> {
         cases.iter().filter(|case| case.group == group).map(|case| (case, read(&list, case))).collect()

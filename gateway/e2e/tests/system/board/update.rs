@@ -144,7 +144,7 @@ fn reported_status(ward: &Ward) -> Value {
 
 #[test]
 fn update_survives_power_loss_and_rolls_back_a_bad_image() {
-    let Some(bench) = Bench::new("the board update test") else { return };
+    let Some(bench) = Bench::new() else { return };
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     bench.fill_card(&fs::read(bench.sign(&bench.application("0.1.0"), 1)).unwrap());

@@ -1,6 +1,6 @@
 //! Checks the files in `deploy/` with promtool and a real Prometheus server.
 
-use std::{fs, process::Command, time::Duration};
+use std::{fs, time::Duration};
 
 use hospital::Vitals;
 use serde_json::Value;
@@ -15,14 +15,10 @@ use crate::support::{
 const DEPLOY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy");
 const POLL: Duration = Duration::from_millis(100);
 
-#[expect(clippy::print_stderr, reason = "a skipped test prints the reason")]
 fn is_installed() -> bool {
-    let is_there =
-        ["prometheus", "promtool"].iter().all(|name| Command::new(name).arg("--version").output().is_ok());
-    if !is_there {
-        eprintln!("SKIP: prometheus and promtool are not installed: apt-get install prometheus");
-    }
-    is_there
+    ["prometheus", "promtool"]
+        .iter()
+        .all(|name| prerequisites::program(name, "apt install prometheus").is_some())
 }
 
 fn shipped(file: &str) -> String {

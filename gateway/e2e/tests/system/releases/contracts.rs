@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, fs, path::Path};
 
 use serde_json::{Value, json};
 
-use super::{all, has_all_fields, indexed, recorded_json, unpacked};
+use super::{FIRST, data, has_all_fields, indexed, recorded, recorded_json, unpacked};
 use crate::support::{
     AdjustableClock, Program, TestHost, Ward,
     https::{Https, WEB},
@@ -57,6 +57,11 @@ fn unpack_at_release_time(release: &Path) -> (TestHost, AdjustableClock) {
     (unpacked(release).with(&clock), clock)
 }
 
+/// The recovery words, PINs and token of an unpacked release.
+fn secrets(spot: &TestHost) -> Value {
+    serde_json::from_slice(&fs::read(spot.path().join("files/access.json")).unwrap()).unwrap()
+}
+
 fn assert_same_answers(ward: &Ward, release: &Path, is_asked: fn(&str) -> bool) {
     let index = recorded_json(release, "index.json");
     let mut changed = Vec::new();
@@ -89,7 +94,7 @@ fn released_backup_restores_its_records() {
     for release in indexed() {
         let (spot, _clock) = unpack_at_release_time(&release);
         fs::remove_dir_all(spot.path().join("gateway-D001")).unwrap();
-        let (backup, secrets) = (spot.path().join("backup"), recorded_json(spot.path(), "files/access.json"));
+        let (backup, secrets) = (spot.path().join("backup"), secrets(&spot));
         let restore = spot.command("gateway", &["restore", backup.to_str().unwrap(), "--recovery-key", "-"]);
         Program::start(restore, secrets["recovery_words"].as_str()).end().assert_exit(0, &[]);
         let ward = Ward::launched(spot, &[], &[]);
@@ -119,7 +124,7 @@ fn released_audit_and_receipt_files_verify() {
 fn released_routes_token_and_pins_still_work() {
     for release in indexed() {
         let (spot, _clock) = unpack_at_release_time(&release);
-        let secrets = recorded_json(spot.path(), "files/access.json");
+        let secrets = secrets(&spot);
         let ward = Ward::launched(spot, &[], &WEB);
         let https = Https::to(&ward);
         assert_eq!(https.post("/api/status", secrets["token"].as_str().unwrap(), &json!({})).0, 200);
@@ -155,11 +160,12 @@ fn flags(help: &str) -> BTreeSet<&str> {
 #[test]
 fn released_commands_and_flags_still_exist() {
     let spot = TestHost::new();
-    for release in all() {
-        for program in
-            ["gateway", "patient", "wearable", "maker"].into_iter().filter(|it| release.join(it).exists())
+    for release in data() {
+        for program in ["gateway", "patient", "wearable", "maker"]
+            .into_iter()
+            .filter(|it| *it != "maker" || !release.ends_with(FIRST))
         {
-            let text = fs::read_to_string(release.join(format!("help-{program}.txt"))).unwrap();
+            let text = recorded(&release, &format!("help-{program}.txt"));
             for section in format!("{program}\n{text}").split("===== ") {
                 let (command, old) = section.split_once('\n').unwrap();
                 let words: Vec<&str> = command.split(' ').skip(1).chain(["--help"]).collect();

@@ -27,16 +27,13 @@ fn run(machine: &Machine, script: &str) {
 }
 
 impl Clinic {
-    #[expect(clippy::print_stderr, reason = "a skipped test prints the reason")]
     fn open() -> Option<Self> {
         let switch = "ip link set lo up && nft list ruleset && ip link add switch type bridge mcast_snooping 0 && \
                       ip link set switch up && ip address add 192.0.2.100/24 dev switch && ip route add 224.0.0.0/4 dev switch";
         let alone = || Machine::new("--net", "ip link set lo up");
         let (Some(home), Some(first), Some(second)) = (Machine::new("--net", switch), alone(), alone())
         else {
-            eprintln!(
-                "SKIP: cannot create a network namespace; it needs root and: apt-get install iproute2 nftables"
-            );
+            prerequisites::skip(prerequisites::NETWORK_NAMESPACES);
             return None;
         };
         for (n, machine) in [(1, &first), (2, &second)] {

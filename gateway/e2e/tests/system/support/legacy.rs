@@ -1,6 +1,6 @@
 //! Test fixture: a gateway with a legacy port, and Pico devices that send to it.
 
-use std::{fs, io::Write, net::TcpStream, ops::Range, path::Path};
+use std::{fs, io::Write, net::TcpStream, ops::Range};
 
 use pico::{Encoding, Key, stream::encode};
 use serde_json::json;
@@ -18,11 +18,9 @@ pub(crate) fn keys(boxes: Range<usize>) -> String {
     boxes.map(|n| format!("{}\n", json!({"id": format!("box{n}"), "key": secret(n), "iv": IV}))).collect()
 }
 
-/// Reads a file captured from the legacy system, which is stored outside the repository. Prints SKIP if it is missing.
-#[expect(clippy::print_stderr, reason = "a skipped test prints the reason")]
+/// Reads a file captured from the legacy system, which is stored outside the repository.
 pub(crate) fn captured(name: &str) -> Option<String> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/pico").join(name);
-    fs::read_to_string(&path).inspect_err(|error| eprintln!("SKIP: {}: {error}", path.display())).ok()
+    Some(fs::read_to_string(prerequisites::external("pico")?.join(name)).unwrap())
 }
 
 /// A record whose pulse signal is `n` millivolts.

@@ -22,11 +22,10 @@ pub(crate) use self::{
     ward::{TestHost, Ward},
 };
 
-/// Returns the directory of the third-party validators for FHIR and the Telegram Bot API, or prints SKIP.
-#[expect(clippy::print_stderr, reason = "a skipped test prints the reason")]
+/// Returns the directory of the third-party validators for FHIR and the Telegram Bot API.
 pub(crate) fn validators() -> Option<String> {
-    let skip = |_: &_| {
-        eprintln!("SKIP: the validators are not set up; run with VITALWARD_VALIDATORS=$(.ci/validators)");
-    };
-    std::env::var("VITALWARD_VALIDATORS").inspect_err(skip).ok()
+    prerequisites::or_skip(
+        std::env::var("VITALWARD_VALIDATORS").ok(),
+        "validators: set VITALWARD_VALIDATORS=$(.ci/validators)",
+    )
 }

@@ -27,17 +27,10 @@ pub(crate) struct Mosquitto {
     lets_through: Arc<AtomicU64>,
 }
 
-/// Returns mosquitto's path, or prints SKIP if the broker or its clients are not installed.
-#[expect(clippy::print_stderr, reason = "a skipped test prints the reason")]
+/// Returns mosquitto's path if the broker and its clients are installed.
 pub(crate) fn installed() -> Option<PathBuf> {
-    let folders = std::env::var("PATH").unwrap_or_default() + ":/usr/sbin";
-    let find =
-        |name| std::env::split_paths(&folders).map(|folder| folder.join(name)).find(|file| file.exists());
-    let Some((program, _)) = find("mosquitto").zip(find("mosquitto_sub")) else {
-        eprintln!("SKIP: mosquitto and mosquitto-clients are not installed");
-        return None;
-    };
-    Some(program)
+    let find = |name| prerequisites::program(name, "apt install mosquitto mosquitto-clients");
+    find("mosquitto").filter(|_| find("mosquitto_sub").is_some())
 }
 
 impl Mosquitto {

@@ -20,7 +20,7 @@ pub(crate) fn print_uncaptured(line: &str) {
 }
 
 pub(crate) fn is_installed() -> bool {
-    LocalCluster::needs().inspect_err(|why| print_uncaptured(&format!("SKIP: {why}"))).is_ok()
+    LocalCluster::needs().inspect_err(|why| prerequisites::skip(&format!("a central server: {why}"))).is_ok()
 }
 
 /// A central server with NATS and PostgreSQL, and accounts for the clinics `north` and `south`.
