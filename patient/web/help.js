@@ -1,4 +1,4 @@
-// The call for help and its status. The telephone numbers always stand beside it, because they need no connection.
+// The call for help and its status. The telephone numbers are on every screen too, because they need no connection.
 
 import { awaitsEmergency, currentCall, mustTelephone } from "./attention.js";
 import { aside, button, icon, notice, paragraph } from "./components.js";
@@ -53,14 +53,23 @@ export function telephones(isUrgent) {
   ];
 }
 
-/** @param {boolean} isMainAction */
-export function helpPanel(isMainAction) {
+function callState() {
   const { phase, view } = state;
   const canCall = view.paired && (phase === "running" || phase === "elsewhere") && !["revoked", "displaced"].includes(view.connection);
   const current = phase === "running" && view.paired ? currentCall() : null;
+  return { canCall, current };
+}
+
+/** The help button, which stays at the top of the screen, away from the thumb and the keyboard. @param {boolean} isMainAction */
+export function helpBar(isMainAction) {
+  const { canCall, current } = callState();
+  return canCall && !current && h("aside", { class: "help-bar stack" }, button([icon("bell"), t("help.call")], call, isMainAction ? "danger" : "danger outlined"));
+}
+
+export function helpPanel() {
+  const { canCall, current } = callState();
   return h("section", { class: "stack", "aria-label": t("help.region") },
     h("div", { role: "alert" }, current && status(current, canCall)),
-    canCall && !current && button([icon("bell"), t("help.call")], call, isMainAction ? "danger large" : "danger"),
     telephones(mustTelephone() || awaitsEmergency()),
     canCall && current?.stage === "accepted" && button(t("help.again"), call),
     current && button(t("help.cancel"), cancel));

@@ -55,8 +55,8 @@ function entry(place, symbol, unread = 0) {
 
 export function homeScreen() {
   const { names, call } = state.view;
-  // The advice contains the help panel, so that it cannot push the call for help off the screen.
-  const advised = !call && advice(helpPanel(false));
+  // The advice contains the help panel, so that it cannot push the telephone numbers off the screen.
+  const advised = !call && advice(helpPanel());
   const [messages, alerts] = [unreadMessages().length, unreadAlerts().length];
   return [
     h("div", { class: "stack tight" },
@@ -66,7 +66,7 @@ export function homeScreen() {
       h("div", { role: "status" }, (!(call || advised) || state.view.connection !== "offline") && connection())),
     h("div", { role: "alert" }, awaitsEmergency() && notice("danger", h("h2", {}, t("alerts.emergency")), paragraph(t("home.awaited")))),
     h("div", { role: "alert" }, advised),
-    !advised && helpPanel(true),
+    !advised && helpPanel(),
     h("div", { role: "status", class: "stack tight" },
       messages > 0 && button([icon("message"), t("home.newMessage")], () => go("messages"), "primary"),
       alerts > 0 && button([icon("announcement"), t("home.newAlert")], () => go("alerts"), "primary"),

@@ -24,9 +24,10 @@ export function markVisibleAsRead() {
     urls.forEach((url) => url && URL.revokeObjectURL(url));
     urls.clear();
   }
+  const top = document.querySelector(".help-bar")?.getBoundingClientRect().bottom ?? 0;
   const ids = unreadMessages().map(({ id }) => id).filter((id) => {
     const bottom = document.getElementById(id)?.getBoundingClientRect().bottom ?? -1;
-    return !document.hidden && !justRead.has(id) && bottom >= 0 && bottom <= innerHeight;
+    return !document.hidden && !justRead.has(id) && bottom >= top && bottom <= innerHeight;
   });
   ids.forEach((id) => justRead.add(id));
   if (ids.length > 0) step({ read: ids });

@@ -3,7 +3,7 @@
 import { mustTelephone } from "./attention.js";
 import { button, icon, paragraph, title } from "./components.js";
 import { h, patch } from "./dom.js";
-import { helpPanel } from "./help.js";
+import { helpBar, helpPanel } from "./help.js";
 import { restart } from "./lifecycle.js";
 import { back } from "./navigation.js";
 import { accessScreen } from "./screen-access.js";
@@ -61,10 +61,11 @@ function render() {
   const helpAt = screen.key === "home" ? null : screen.hasBack && mustTelephone() ? "header" : "footer";
   const hasTrouble = state.phase === "running" && !["home", "setup"].includes(screen.key) && !["online", "connecting"].includes(state.view.connection);
   patch(root, h("div", { id: "app", class: "page stack loose", "data-key": screen.key },
-    helpAt === "header" && h("header", {}, helpPanel(false)),
+    helpBar(screen.key === "home"),
+    helpAt === "header" && h("header", {}, helpPanel()),
     h("main", { class: "stack" }, screen.hasBack && button([icon("back"), t("back")], back, "quiet"), screen.content),
     hasTrouble && h("div", { role: "status" }, connection()),
-    helpAt === "footer" && h("footer", {}, helpPanel(false))));
+    helpAt === "footer" && h("footer", {}, helpPanel())));
   const heading = document.querySelector("h1");
   document.title = `${heading?.textContent} – Vitalward`;
   if (screen.key !== shown) {

@@ -13,6 +13,24 @@ const WCAG = ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa"];
 /** Language, width and colour scheme. A screen of 320 pixels is 160 wide at 200 % zoom. */
 const APPEARANCES = [["de", 160, "light"], ["en", 160, "dark"], ["de", 320, "dark"], ["en", 320, "light"]];
 
+/** Runs in the page. Lists where the help button is out of view, and the focused controls that it covers. */
+function helpProblems(help) {
+  const box = (element) => element.getBoundingClientRect();
+  const [focused, scrolled, problems] = [document.activeElement, scrollY, []];
+  for (const top of [0, document.body.scrollHeight]) {
+    window.scrollTo(0, top);
+    if (box(help).top < 0 || box(help).bottom > innerHeight) problems.push(`out of view at ${top}`);
+  }
+  for (const control of [...document.querySelectorAll("main :is(a, button:enabled)")].reverse().filter((one) => one.checkVisibility())) {
+    control.focus();
+    if (box(control).top + box(control).height / 2 < box(help).bottom) problems.push(`covers ${control.textContent}`);
+    control.blur();
+  }
+  focused.focus();
+  window.scrollTo(0, scrolled);
+  return problems;
+}
+
 /** Checks the current screen in every appearance, and saves a picture of each. */
 export async function checkScreen(page, name) {
   if (!await page.evaluate(() => "axe" in window)) await page.evaluate(axe.source);
@@ -26,6 +44,7 @@ export async function checkScreen(page, name) {
     assert.deepEqual(violations.map(({ id, nodes }) => `${id}: ${nodes.map(({ html }) => html).join(" ")}`), [], where);
     for (const rule of ["color-contrast", "target-size"]) assert.ok(passes.some(({ id }) => id === rule), `${rule} was checked`);
     assert.ok(await page.evaluate(() => document.documentElement.scrollWidth) <= width, `${where} scrolls sideways`);
+    for (const help of await page.getByRole("button", { name: /^(I need help|Ich brauche Hilfe)$/ }).all()) assert.deepEqual(await help.evaluate(helpProblems), [], where);
     await page.screenshot({ path: join(pictures, `phone-${where}.png`), fullPage: true });
   }
 }
