@@ -144,6 +144,14 @@ test("a patient's tabs work by keyboard, and one round needs one acceptance", as
   await look(page, "patient-390");
 });
 
+test("a bed's notes omit a normal typed value beside a live one", async (t) => {
+  const page = await nurse(t, SIZES[1]);
+  ward.ask("observe", "P001", "--bp", "120/80", "--spo2", "97");
+  await page.goto("/bed/P001");
+  await page.locator(".numbers .spo2 dd span", { hasText: /\d/ }).waitFor();
+  assert.doesNotMatch(await page.locator(".monitoring", { hasText: "BP 120/80" }).innerText(), /SpO₂ 97/);
+});
+
 test("a search or filter says that it hides urgent patients", async (t) => {
   const page = await nurse(t, SIZES[1]);
   await page.goto("/bed/P010");

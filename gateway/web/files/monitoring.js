@@ -38,13 +38,13 @@ function marks({ own_limits = [], not_monitored = [], adult_limits, alarm_delay_
 
 /**
  * Notes for a bed's spot readings, such as `BP 60/30! (5 min ago)`. Normal values of the same age share a note.
+ * A normal value is omitted beside a live one of the same sign, which it could contradict.
  * @param {Patient} bed
- * @param {boolean} isTile omits a normal value beside a live one of the same sign
  * @returns {Note[]}
  */
-function spots(bed, isTile) {
+function spots(bed) {
   const isLive = (/** @type {string} */ sign) => SIGNS.filter(({ limit }) => limit === sign).map((one) => number(bed, one)).some(({ text, isSkin }) => text !== "--" && !isSkin);
-  const spot = (bed.spot ?? []).filter(({ sign, beyond }) => beyond || !isTile || !isLive(sign));
+  const spot = (bed.spot ?? []).filter(({ sign, beyond }) => beyond || !isLive(sign));
   const pressures = spot.some(({ sign }) => sign === "systolic") ? spot.filter(({ sign }) => PRESSURES.has(sign)) : [];
   const both = pressures.filter(({ sign }) => sign !== "mean_pressure").map(({ value }) => value.toFixed(0)).join("/");
   /** @param {string} text @param {boolean} isBeyond @param {{age_ms: number, origin?: string | null}} reading */
@@ -76,6 +76,6 @@ function rhythm(bed, isTile) {
 
 /** Renders a bed's rhythm, spot readings and monitoring notes. @param {HTMLElement} element @param {Patient | undefined} bed */
 export function showMonitoring(element, bed, isTile = false) {
-  const notes = bed ? [...rhythm(bed, isTile), ...spots(bed, isTile), ...marks(bed)] : [];
+  const notes = bed ? [...rhythm(bed, isTile), ...spots(bed), ...marks(bed)] : [];
   refill(element, notes, () => notes.map(({ text, look }) => h("span", { class: look }, text)));
 }
