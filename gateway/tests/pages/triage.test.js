@@ -114,6 +114,25 @@ test("the ward overview points to an alarm that is out of view", async (t) => {
   assert.equal(await page.locator("li.bed .hr .limits").first().textContent(), "50–120");
 });
 
+test("the alarm banner does not change the ward overview's columns", async (t) => {
+  const quiet = await Ward.open([]);
+  const page = await openPage(opened, { viewport: { width: 1366, height: 768 } }, pageErrors);
+  t.after(() => page.context().close().then(() => quiet.close()));
+  for (let room = 1; room <= 12; room += 1) quiet.ask("patient", "add", `Patient ${room}`, "--room", String(room));
+  const member = JSON.parse(quiet.ask("staff", "add", "Nurse A", "--role", "nurse", "--json"));
+  quiet.ask("duty", "Nurse A", "on");
+  await page.request.post(`${quiet.at.web}/enter`, { headers: { Origin: quiet.at.web }, data: { name: "Nurse A", pin: member.pin } });
+  await page.goto(quiet.at.web);
+  await page.locator("li.bed").nth(11).waitFor();
+  const places = () => page.locator("li.bed").evaluateAll((tiles) => tiles.map((tile) => tile.offsetLeft));
+  await look(page, "ward-quiet");
+  const original = await places();
+  quiet.ask("observe", "P001", "--temp", "39.9");
+  await page.locator(".alarm-line").waitFor();
+  await look(page, "ward-banner");
+  assert.deepEqual(await places(), original);
+});
+
 test("a discharge moves no tile, and the next patient takes the place", async (t) => {
   const page = await nurse(t, SIZES[2]);
   const order = () => page.locator(".wall > li").evaluateAll((all) => all.map((tile) => tile.querySelector("h2 a")?.textContent ?? tile.textContent));

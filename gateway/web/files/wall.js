@@ -27,6 +27,8 @@ const POINTER_WIDTH = 330;
 const VACANT_MS = 12 * 3_600_000;
 /** The height at the bottom of the window that the pointers may cover, in pixels. */
 const POINTERS_HEIGHT = 60;
+/** The usual height of the header and the alarm banner together, in pixels. */
+const HEADER_HEIGHT = 120;
 /** Minimum tile size, in pixels. */
 const MIN_TILE = { width: 230, height: 118 };
 /** Maximum number of tiles that load a trend. */
@@ -106,12 +108,13 @@ export function wall(main) {
         h("span", { "aria-hidden": "true" }, `${side === "above" ? "↑" : "↓"} ${MARKS[priority]} `), h("span", { class: "unseen" }, t(`wall.${side}`)), h("bdi", {}, text))),
     unseen.length > most && h("a", { class: "button", href: "/alarms" }, t("alarm.more", { count: unseen.length - most }))]);
   };
-  /** Chooses the number of columns that makes the tiles largest. */
+  /** Chooses the number of columns that makes the tiles largest. Banners and scrollbars do not affect it, so that an alarm rearranges no tiles. */
   const fit = () => {
-    const [width, height] = [list.clientWidth, Math.max(MIN_TILE.height, innerHeight - list.getBoundingClientRect().top - scrollY - 8)];
+    const width = list.clientWidth + innerWidth - document.documentElement.clientWidth;
+    const height = Math.max(MIN_TILE.height, innerHeight - list.getBoundingClientRect().top - scrollY - 8);
     const sizes = [...Array(list.children.length + 1).keys()].slice(1).map((count) => {
       const rows = Math.ceil(list.children.length / count);
-      return { count, size: width / count < MIN_TILE.width && count > 1 ? 0 : Math.min(width / count / 1.9, height / rows) };
+      return { count, size: width / count < MIN_TILE.width && count > 1 ? 0 : Math.min(width / count / 1.9, Math.max(MIN_TILE.height, innerHeight - HEADER_HEIGHT) / rows) };
     });
     columns = sizes.reduce((a, b) => (b.size > a.size ? b : a), { count: 1, size: -1 }).count;
     const each = Math.max(MIN_TILE.height, Math.floor(height / Math.ceil(list.children.length / columns)) - 6);
