@@ -151,6 +151,8 @@ test("a patient's tabs work by keyboard, and one round needs one acceptance", as
   await page.goto("/bed/P020");
   await page.locator(".needs li").nth(4).waitFor();
   assert.equal(await page.locator(".needs").getByRole("button", { name: "Accept" }).count(), 1);
+  assert.equal(await page.locator(".needs li", { hasText: "grouped: accept" }).count(), await page.locator(".needs li").count() - 1);
+  await look(page, "grouped");
   await page.goto("/bed/P029");
   await page.getByRole("tab", { name: "Overview" }).focus();
   for (const tab of ["overview", "trends", "news2", "plan", "alarms", "messages", "notes", "devices"]) {

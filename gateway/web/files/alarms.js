@@ -101,7 +101,7 @@ export const needsList = (list) => keyedList(list, (/** @type {Need} */ { text, 
   const draw = ({ text: words, priority, alarm, detail }) => {
     setText(text, words);
     text.dataset["mark"] = alarm ? MARKS[alarm.priority] : "";
-    setText(more, [detail, alarm && telephone(alarm), alarm?.owner && alarm.condition === "help" && t("alarm.help.ends")].filter(Boolean).join(" · "));
+    setText(more, [detail, alarm && !alarm.owner && isIncluded(alarm) && t("alarm.included"), alarm && telephone(alarm), alarm?.owner && alarm.condition === "help" && t("alarm.help.ends")].filter(Boolean).join(" · "));
     element.className = priority ?? "";
     take.hold(!alarm || alarm.owner || isIncluded(alarm) ? undefined : alarm);
     pass.hold(alarm?.owner && alarm.call ? alarm : undefined);
