@@ -191,6 +191,23 @@ test("a search or filter says that it hides urgent patients", async (t) => {
   assert.ok(!(await names()).includes("Patient 12"));
 });
 
+test("the worklist collapses accepted alarms, but no high or unaccepted one", async (t) => {
+  const page = await nurse(t, SIZES[1]);
+  const own = () => openAlarms().filter(({ patient }) => patient === "P020");
+  await page.goto("/bed/P020");
+  await page.locator(".needs").getByRole("button", { name: "Accept" }).click();
+  await until("the round is accepted", () => own().every(({ owner }) => owner));
+  await navigate(page, "Worklist");
+  const rows = page.locator(".worklist tbody tr");
+  const row = rows.filter({ hasText: "P020" });
+  await row.getByText(/accepted by/).first().waitFor();
+  assert.equal(await row.locator(".finding:visible").count(), own().filter(({ priority }) => priority === "high").length);
+  assert.equal(await rows.locator(".finding:not(:visible)", { hasNotText: "accepted by" }).count(), 0);
+  await look(page, "worklist-accepted");
+  await row.getByText(/\d accepted alarms/).click();
+  assert.equal(await row.locator(".finding:visible").count(), own().length);
+});
+
 test("a strip is drawn to scale, and lost samples leave a gap", async (t) => {
   const page = await nurse(t, SIZES[2]);
   const [box, calibration, trace, gap] = await page.evaluate(async () => {

@@ -63,7 +63,7 @@ function finding({ alarm: first }) {
   /** @param {Need} need */
   const draw = ({ text, priority, alarm }) => {
     setText(link, text);
-    [element.className, link.dataset["mark"]] = [priority ?? "", alarm ? MARKS[alarm.priority] : ""];
+    [element.className, link.dataset["mark"]] = [`${priority ?? ""}${alarm?.owner ? " accepted" : ""}`, alarm ? MARKS[alarm.priority] : ""];
   };
   return { element, draw };
 }
@@ -76,9 +76,12 @@ function row({ id }) {
   const [name, where, points, age] = [h("a", { href: `/bed/${encodeURIComponent(id)}`, dir: "auto" }), h("small"), h("span", { class: "score" }), h("td", { class: "age" })];
   const values = SIGNS.map((sign) => ({ sign, value: h("span"), note: h("small") }));
   const [alarms, due, notes] = [h("p", { class: "findings" }), h("p", { class: "quiet" }), h("p", { class: "monitoring" })];
+  const [count, acceptedAlarms] = [h("summary"), h("p", { class: "findings" })];
+  const accepted = h("details", {}, count, acceptedAlarms);
   const element = h("tr", {}, h("th", { scope: "row" }, name, where), h("td", { class: "news2" }, points),
-    values.map(({ sign, value, note }) => h("td", { class: `sign ${sign.sign}`, "data-label": sign.label }, value, note)), age, h("td", { class: "work" }, alarms, notes, due));
-  const showFindings = keyedList(alarms, (/** @type {Need} */ { alarm }) => alarm?.alarm ?? "", finding);
+    values.map(({ sign, value, note }) => h("td", { class: `sign ${sign.sign}`, "data-label": sign.label }, value, note)), age, h("td", { class: "work" }, alarms, accepted, notes, due));
+  const key = (/** @type {Need} */ { alarm }) => alarm?.alarm ?? "";
+  const [showFindings, showAccepted] = [keyedList(alarms, key, finding), keyedList(acceptedAlarms, key, finding)];
   /** @param {Patient} bed */
   const draw = (bed) => {
     const [all, old, blood] = [needs(bed), oldest(bed), pressure(bed)];
@@ -100,7 +103,13 @@ function row({ id }) {
       setText(note, [spot && spotNote(bed, spot), isSkin && t("skin"), isAlarmOff && t("no_alarm")].filter(Boolean).join(", "));
     }
     setText(age, old === null ? "" : duration(old));
-    showFindings(all);
+    const minor = all.filter(({ isTaken, priority }) => isTaken && priority !== "high");
+    // Collapsing a single alarm would save no space.
+    const collapsed = minor.length > 1 ? minor : [];
+    showFindings(all.filter((one) => !collapsed.includes(one)));
+    showAccepted(collapsed);
+    setText(count, t("worklist.accepted", { count: collapsed.length }));
+    accepted.hidden = collapsed.length === 0;
     showMonitoring(notes, { ...bed, spot: spots }, true);
     setText(due, [blood && `${pressureLabel(bed)} ${blood}`, originOf(bed), tasks(bed), plannedText(bed)].filter(Boolean).join(" · "));
   };
