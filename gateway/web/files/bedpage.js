@@ -171,10 +171,12 @@ export function bedPage(main, id, tab) {
     }
     const rows = (news2.parts ?? []).map(({ part, value, points, by, time }) =>
       [t(`part_of_score.${part}`), ofScore(part, value), points ?? "-", by ? `${by}, ${moment(time)}` : t(value ? "device" : news2.due.includes(part) ? "overdue" : "missing")]);
+    const sum = (news2.parts ?? []).reduce((total, part) => total + (part.points ?? 0), 0);
     const lacks = (/** @type {string} */ key, /** @type {string[]} */ parts) => parts.length > 0 && h("p", {}, t(key, { parts: parts.map((part) => t(`part_of_score.${part}`)).join(", ") }));
     fill(score, h("h2", {}, scoreInWords(news2)),
       news2.shown_risk !== "incomplete" && h("p", {}, t(`risk.${news2.shown_risk}`)),
       lacks("score.due", news2.due), lacks("score.missing", news2.missing.filter((part) => !news2.due.includes(part))),
+      news2.shown > sum && h("p", {}, t("score.carried", { sum, rest: news2.shown - sum })),
       news2.next && h("p", {}, t("observe.again", { time: moment(news2.next) })),
       table([t("sign"), t("value"), t("points"), t("from")], rows),
       past.length > 0 && table([t("observed"), "NEWS2", t("what")], past),
