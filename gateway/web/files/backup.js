@@ -17,7 +17,7 @@ export const editBackup = () => request(t("backup"), [{ name: "folder", label: t
 async function showKey(isNew) {
   const { words } = await ask("recovery_key", { new: isNew });
   await request(t("key"), [{ name: "stored", label: t("key.stored"), type: "checkbox", required: true }], t("ok"), () => ask("forget_recovery_key"),
-    [t("key.keep"), h("span", { class: "recovery-key" }, words), isNew && h("strong", {}, t("key.keep_old"))]);
+    [t("key.keep"), " ", t("key.keep_setup"), h("span", { class: "recovery-key" }, words), isNew && h("strong", {}, t("key.keep_old"))]);
 }
 
 /** @type {import("./admin.js").Section} */
