@@ -21,7 +21,7 @@ import { moment, t } from "./words.js";
 const DAY_MS = 86_400_000;
 
 /** @param {string} patient @param {string} look */
-const invitation = (patient, look) => h("a", { class: look, href: `/invitation?patient=${encodeURIComponent(patient)}`, target: "_blank" }, t("pair.sheet"));
+const invitation = (patient, look) => h("a", { class: look, href: `/invitation?patient=${encodeURIComponent(patient)}`, target: "_blank" }, t(live.status?.portal ? "pair.sheet.qr" : "pair.sheet"));
 
 /** The ways to pass a code to a patient's app. @param {string} patient @param {string} code @param {boolean} isAtHome */
 function appSetup(patient, code, isAtHome) {
