@@ -310,7 +310,9 @@ test("photos travel in both directions", async () => {
 });
 
 test("the access log lists who read the conversation", async () => {
+  ward.ask("alarms", "--patient", "P001");
   await press("Who read my data");
+  await see(en["event.read.alarms"]);
   await see("Opened a file in your messages");
   await page.getByText("This phone has checked the list").waitFor();
   await checkScreen(page, "access");
