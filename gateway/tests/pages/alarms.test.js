@@ -90,6 +90,8 @@ test("a child is admitted with a warning and observed without a score", async ()
   await press("Accept");
   await shows(".alarm-line[data-priority=accepted]", /Patient D/);
   await inspect("wall");
+  await visit("/worklist");
+  assert.doesNotMatch(await page.getByRole("row", { name: /Patient D/ }).innerText(), /No observations yet/);
 });
 
 test("an unanswered alarm stays latched through standby and discharge", async () => {

@@ -189,6 +189,12 @@ test("a search or filter says that it hides urgent patients", async (t) => {
   await page.getByRole("button", { name: "Mine" }).click();
   await until("the assigned patient is listed", async () => (await names()).includes("Patient 10"));
   assert.ok(!(await names()).includes("Patient 12"));
+  await page.getByRole("button", { name: "Observations due" }).click();
+  assert.ok((await names()).includes("Patient 13"), "a patient without observations is due");
+  await page.getByRole("row", { name: /Patient 13.*No observations yet/ }).waitFor();
+  assert.ok(!(await names()).includes("Patient 10"));
+  ward.ask("plan", "P013", "--bp", "8");
+  await until("a plan replaces the reminder", async () => !(await names()).includes("Patient 13"));
 });
 
 test("the worklist collapses accepted alarms, but no high or unaccepted one", async (t) => {

@@ -26,6 +26,13 @@ const DUE_SOON_MS = 15 * 60_000;
 const isDue = ({ news2, planned = [] }) => planned.some(({ overdue }) => overdue)
   || Boolean(news2 && (news2.due.length > 0 || (news2.next && Date.parse(news2.next) - Date.now() < DUE_SOON_MS)));
 
+/**
+ * Whether a patient awaits the first observations of this stay. A child has no NEWS2, so values typed by staff count too.
+ * A measurement plan has its own deadlines.
+ * @param {Patient} bed
+ */
+const isUnobserved = ({ news2, spot = [], planned = [] }) => !news2 && !spot.some(({ by }) => by) && planned.length === 0;
+
 /** Lower-case text without accents, for searching. @param {string} text */
 const folded = (text) => (/[^ -~]/.test(text) ? text.normalize("NFD").replace(/\p{M}/gu, "") : text).toLowerCase();
 
@@ -50,9 +57,10 @@ export async function ownPatients() {
 }
 
 /** What is due for a patient, apart from alarms. @param {Patient} bed */
-function tasks({ news2, question_since: asked, last_unread: unread, needs: alarms }) {
+function tasks(bed) {
+  const { news2, question_since: asked, last_unread: unread, needs: alarms } = bed;
   const has = (/** @type {string} */ wanted) => alarms.some(({ condition }) => condition === wanted);
-  return [news2?.due.length ? t("worklist.overdue") : news2?.next && t("worklist.by", { time: moment(news2.next) }),
+  return [isUnobserved(bed) && t("worklist.unobserved"), news2?.due.length ? t("worklist.overdue") : news2?.next && t("worklist.by", { time: moment(news2.next) }),
     asked && !has("question") && t("question.waits"), unread && t("worklist.unread")].filter(Boolean).join(" · ");
 }
 
@@ -120,7 +128,7 @@ function row({ id }) {
 export function worklist(main) {
   let [filter, limit, own, pause] = ["all", PAGE, new Set(), 0];
   /** @type {Record<string, (bed: Patient) => boolean>} */
-  const filters = { all: () => true, due: isDue };
+  const filters = { all: () => true, due: (bed) => isDue(bed) || isUnobserved(bed) };
   if (["nurse", "doctor"].includes(live.calls.staff[me.name] ?? me.role) && !/^token \d/.test(me.name)) {
     filters["mine"] = (bed) => own.has(bed.id) || bed.needs.some(({ owner, call }) => (owner ?? call?.who) === me.name);
   }
