@@ -13,6 +13,10 @@ const skip = (spawnSync(python, ["-c", "import fhirpy, openpyxl, pandas"]).statu
   || (spawnSync("soffice", ["--version"]).error && "SKIP: apt-get install libreoffice-calc-nogui");
 const [NAME, NOTE] = ["Zoë Sample", "=1+1 <b>daughter</b> rang"];
 
+// The pages add a date to yesterday's times, so every process runs in a time zone where it is now noon.
+const hoursWest = new Date().getUTCHours() - 12;
+process.env.TZ = `Etc/GMT${hoursWest < 0 ? "" : "+"}${hoursWest}`;
+
 /** A time as typed into a form, in the local time zone. */
 const local = (ms) => new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
 
