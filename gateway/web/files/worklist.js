@@ -27,11 +27,10 @@ const isDue = ({ news2, planned = [] }) => planned.some(({ overdue }) => overdue
   || Boolean(news2 && (news2.due.length > 0 || (news2.next && Date.parse(news2.next) - Date.now() < DUE_SOON_MS)));
 
 /**
- * Whether a patient awaits the first observations of this stay. A child has no NEWS2, so values typed by staff count too.
- * A measurement plan has its own deadlines.
+ * Whether a patient awaits the first observations of this stay. A measurement plan has its own deadlines.
  * @param {Patient} bed
  */
-const isUnobserved = ({ news2, spot = [], planned = [] }) => !news2 && !spot.some(({ by }) => by) && planned.length === 0;
+const isUnobserved = ({ news2, observed_without_score: isObserved, planned = [] }) => !news2 && !isObserved && planned.length === 0;
 
 /** Lower-case text without accents, for searching. @param {string} text */
 const folded = (text) => (/[^ -~]/.test(text) ? text.normalize("NFD").replace(/\p{M}/gu, "") : text).toLowerCase();
