@@ -236,7 +236,7 @@ impl SignEvaluator {
             let counts = if worn.analysis.is_running(now.into(), worn.limit) {
                 is_open || live.reported == Some(at)
             } else {
-                is_open && !self.is_analysed(now)
+                is_open && (live.awaits_device(now.into()) || !self.is_analysed(now))
             };
             counts.then(|| kind.graded(Finding { value, device: Some(*device), ..Finding::of(priority) }))
         });

@@ -134,6 +134,12 @@ impl Track {
         self.recover(place, at);
     }
 
+    /// Whether the alarm was just restored, so that its device may still be reconnecting.
+    pub(crate) fn awaits_device(&self, now: At) -> bool {
+        const RECONNECTION: Duration = Duration::from_secs(60);
+        self.last.is_none() && self.abnormal.is_some_and(|(restored, _)| now.since(restored) <= RECONNECTION)
+    }
+
     /// Whether the track has no abnormal state, so that a normal reading would only update its timestamps.
     pub(crate) const fn is_calm(&self) -> bool {
         !self.is_disturbed && self.alarm.is_none()

@@ -304,9 +304,12 @@ impl SignEvaluator {
                 // An ECG can go on after the pulse has stopped.
                 let is_own_ecg = own.sensor == Some(Sensor::Pulse) && other_device == device;
                 other.course.live.last > own.course.live.last
+                    && other.course.live.last.is_some_and(|(time, _)| time >= at)
                     && !(is_own_ecg || is_recent_cuff && is_line(other))
             };
-            let counts = own.course.is_measured(now, age_limit) || !self.channels(sign).any(replaces);
+            let counts = own.course.is_measured(now, age_limit)
+                || own.course.live.awaits_device(now)
+                || !self.channels(sign).any(replaces);
             let has_line = self
                 .channels(sign)
                 .any(|(_, limit, other)| is_line(other) && other.course.is_measured(now, limit));

@@ -417,3 +417,27 @@ async fn restart_with_a_backlog_does_not_change_which_rhythm_alarms_persist() {
         assert_eq!(states[0], states[1], "{condition}");
     }
 }
+
+#[tokio::test]
+async fn restored_alarm_waits_for_its_device_if_another_reconnects_first() {
+    let fibrillation = finding(Rhythm::VENTRICULAR_FIBRILLATION, 0);
+    for (abnormal, condition) in [(with(SPO2, 78), "spo2_low"), (fibrillation, "ventricular_fibrillation")] {
+        let mut scene = monitored().await;
+        scene.run(30, &abnormal);
+        scene.accept("A");
+        scene.restart().await;
+        let ended = (1..90).find(|_| {
+            scene.run(1, &[]);
+            let sample = scene.sample(0, &sinus());
+            scene.ward.show_vitals(
+                DeviceId::from_bytes([9; 16]),
+                &id("P001"),
+                UnixMillis(0),
+                &[sample],
+                false,
+            );
+            scene.alarms().iter().all(|alarm| alarm["condition"] != condition)
+        });
+        assert!(ended > Some(60), "{condition}: {ended:?}");
+    }
+}
