@@ -40,11 +40,20 @@ pub(super) struct Session {
     pub(super) is_undated: bool,
     /// The device timestamp and arrival time of the last reading that was displayed ahead of a backlog.
     pub(super) previewed: Option<(UnixMillis, UnixMillis)>,
+    /// A reading's transit time without a queue: that of the last previewed reading, or a shorter one since.
+    pub(super) base_transit_ms: Option<i64>,
     /// Whether no sample of this session has been stored yet.
     pub(super) is_new: bool,
 }
 
 impl Session {
+    /// How long a reading waited at the broker, regardless of the device's clock.
+    pub(super) fn queue_delay(&mut self, reading: &ValidatedReading) -> Option<Duration> {
+        let transit = reading.transit_ms()?;
+        let base = self.base_transit_ms.insert(self.base_transit_ms.unwrap_or(transit).min(transit));
+        Some(Duration::from_millis(transit.abs_diff(*base)))
+    }
+
     pub(super) fn is_open(&self) -> bool {
         self.feed.ended().is_none()
     }
@@ -223,6 +232,7 @@ impl MqttService<'_> {
                 heard: self.ward.now().mono,
                 limit: source.cadence.age_limit(),
                 is_late: false,
+                base_transit_ms: None,
                 is_undated: false,
                 previewed: None,
                 is_new: true,

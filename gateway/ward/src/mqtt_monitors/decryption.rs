@@ -56,11 +56,9 @@ impl ValidatedReading {
         self.arrived.since(self.taken())
     }
 
-    /// How long the reading waited at the broker. Comparing it with a previewed reading cancels the error of the
-    /// device's clock.
-    pub(super) fn queue_delay(&self, previewed: Option<(UnixMillis, UnixMillis)>) -> Duration {
-        let Some((time, (other, came))) = self.vitals.time.zip(previewed) else { return self.age() };
-        self.arrived.since(UnixMillis(came.0.saturating_add(time.0).saturating_sub(other.0)))
+    /// The milliseconds from the reading's timestamp to its arrival, which include the error of the device's clock.
+    pub(super) fn transit_ms(&self) -> Option<i64> {
+        self.arrived.0.checked_signed_diff(self.vitals.time.or(self.sent)?.0)
     }
 
     /// Whether the reading is encrypted and timestamped, and so cannot have been forged or replayed in transit.

@@ -54,15 +54,16 @@ impl MqttService<'_> {
         }
         let Some(age) = median(opened.iter().map(ValidatedReading::age)) else { return Ok(Duration::ZERO) };
         let _alone = self.ward.taking.lock().await;
-        {
-            let hospital = &mut *self.hospital();
-            let previewed = |one: &ValidatedReading| hospital.sessions.get(&one.bed.device)?.previewed;
-            let delay = median(opened.iter().map(|one| one.queue_delay(previewed(one))));
-            hospital.backlog.begin_batch(delay.unwrap_or(age), self.ward.now().mono);
-        }
+        let delay = {
+            let MqttMonitors { sessions, backlog, .. } = &mut *self.hospital();
+            let delays = opened.iter().filter_map(|one| sessions.get_mut(&one.bed.device)?.queue_delay(one));
+            let delay = median(delays).unwrap_or_default();
+            backlog.begin_batch(delay, self.ward.now().mono);
+            delay
+        };
         let ingested = self.ingest_batch(opened, source).await;
         self.hospital().backlog.end_batch(self.ward.now().mono);
-        ingested.map(|()| age)
+        ingested.map(|()| age.max(delay))
     }
 
     async fn ingest_batch(self, mut opened: Vec<ValidatedReading>, source: &Source) -> Result<(), Fault> {
@@ -152,6 +153,7 @@ impl MqttService<'_> {
         for opened in &opened {
             let hospital = &mut *self.hospital();
             let Ok((device, session)) = self.session_for(hospital, opened) else { continue };
+            session.base_transit_ms = opened.transit_ms();
             let time = opened.vitals.time.unwrap_or(opened.arrived);
             let was_set_right = |last| last > opened.arrived && opened.dated().is_some();
             if session.previewed.is_none_or(|(last, _)| time > last || was_set_right(last)) {

@@ -57,22 +57,30 @@ fn calls_about_backlog(ward: &Ward) -> bool {
 
 #[tokio::test]
 async fn lasting_backlog_calls_staff_whatever_the_devices_clock_says() {
-    for (clock_error, delay, has_preview) in
-        [(0, 15, true), (0, 15, false), (100, 15, true), (-100, 15, true), (-100, 0, true), (0, 5, true)]
-    {
+    for (clock_error, delay, has_preview) in [
+        (0, 15, true),
+        (0, 15, false),
+        (100, 15, true),
+        (-100, 15, true),
+        (-100, 0, true),
+        (-100, 0, false),
+        (0, 5, true),
+    ] {
         let (clinic, bed) = (fixtures::Clinic::new().await, Bed::new("h", "w", "a").unwrap());
         let (ward, names) = (&clinic.ward, [bed.device.to_string()]);
         let keys = ward.mqtt().change_keys(&names, KeyChange::Provision, &fixtures::by()).await.unwrap();
         let mut calls = Vec::new();
-        for second in 0..60 {
+        for second in 0..70 {
             clinic.wait_without_disk(1);
             let (topic, arrived) = (bed.topic(), ward.now().wall);
-            let [live, queued] = [0, if second < 40 { delay } else { 0 }].map(|delay: i64| {
-                let time = Some(UnixMillis(arrived.0.saturating_add_signed((clock_error - delay) * 1_000)));
-                let vitals = Vitals { values: [Some(70.0); 11], time, ..Vitals::default() };
-                let content = Content::Sealed(Sealed::new(&vitals, &keys[&bed.device].key, [second; 16]));
-                Envelope { content, sent: None }.write(&bed, Duration::ZERO)
-            });
+            let [live, queued] =
+                [0, if second < 50 { i64::from(second).min(delay) } else { 0 }].map(|delay: i64| {
+                    let time =
+                        Some(UnixMillis(arrived.0.saturating_add_signed((clock_error - delay) * 1_000)));
+                    let vitals = Vitals { values: [Some(70.0); 11], time, ..Vitals::default() };
+                    let content = Content::Sealed(Sealed::new(&vitals, &keys[&bed.device].key, [second; 16]));
+                    Envelope { content, sent: None }.write(&bed, Duration::ZERO)
+                });
             let message = |payload| [Message { topic: topic.as_bytes(), payload, is_repeat: false, arrived }];
             if has_preview {
                 ward.mqtt().preview_messages(&message(live.as_bytes()), &source()).await;
@@ -84,7 +92,7 @@ async fn lasting_backlog_calls_staff_whatever_the_devices_clock_says() {
             ward.mqtt().ingest_messages(&message(queued.as_bytes()), &source()).await.unwrap();
             calls.push(calls_about_backlog(ward));
         }
-        assert_eq!([calls[25], calls[35], calls[59]], [false, delay > 10, false], "{clock_error}, {delay}");
+        assert_eq!([calls[35], calls[45], calls[69]], [false, delay > 10, false], "{clock_error}, {delay}");
     }
 }
 
