@@ -18,6 +18,8 @@ let calledAt = -Infinity;
 
 function call() {
   calledAt = performance.now();
+  // The button disappears, and a double tap must not press what was under it.
+  document.body.animate({ pointerEvents: ["none", "none"] }, DOUBLE_TAP_MS / 2);
   callForHelp();
   goHome();
 }
@@ -69,7 +71,7 @@ export function helpBar(isMainAction) {
 export function helpPanel() {
   const { canCall, current } = callState();
   return h("section", { class: "stack", "aria-label": t("help.region") },
-    h("div", { role: "alert" }, current && status(current, canCall)),
+    h("div", { id: "call-status", role: "alert" }, current && status(current, canCall)),
     telephones(mustTelephone() || awaitsEmergency()),
     canCall && current?.stage === "accepted" && button(t("help.again"), call),
     current && button(t("help.cancel"), cancel));

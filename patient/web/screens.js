@@ -54,6 +54,9 @@ function choose() {
   return { key: place, content: PLACES[place](), hasBack: place !== "home" };
 }
 
+/** 0 without a call for help, 1 during one, and 2 if the patient must telephone. Each rise scrolls its status into view. */
+let callUrgency = 0;
+
 function render() {
   const [screen, root] = [choose(), document.getElementById("app")];
   if (!screen || !root) return;
@@ -68,6 +71,10 @@ function render() {
     helpAt === "footer" && h("footer", {}, helpPanel())));
   const heading = document.querySelector("h1");
   document.title = `${heading?.textContent} – Vitalward`;
+  const status = document.getElementById("call-status");
+  const urgency = status?.hasChildNodes() ? 1 + Number(mustTelephone()) : 0;
+  if (urgency > callUrgency) status?.scrollIntoView({ block: "center" });
+  callUrgency = urgency;
   if (screen.key !== shown) {
     shown = screen.key;
     scrollTo(0, 0);
