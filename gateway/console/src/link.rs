@@ -207,7 +207,7 @@ async fn run_user_request(
         (_, Some("not_allowed")) => {
             ConsoleResponse::Refused(format!("{stop}. To switch user, press u until the staff list opens."))
         }
-        (_, Some("over")) => ConsoleResponse::Refused("This alarm is already resolved.".into()),
+        (_, Some("over")) => ConsoleResponse::Refused("This alarm is already closed.".into()),
         _ => ConsoleResponse::Refused(stop.to_string()),
     })
 }

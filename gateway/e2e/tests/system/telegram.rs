@@ -198,7 +198,7 @@ fn restart_renews_buttons_silently_and_removed_staff_lose_them() {
     patient.wait(&json!({"event": "help", "state": "coming", "by": "Bob"}));
     patient.type_line("over");
     assert!(phones.wait_for_message(BOB, "Resolved: ").buttons.is_empty());
-    assert_eq!(phones.press_button(BOB, BOB, &bobs.buttons[1]), "This alarm is resolved.");
+    assert_eq!(phones.press_button(BOB, BOB, &bobs.buttons[1]), "This alarm is closed.");
     assert_eq!(phones.with(|state| state.messages.iter().filter(|one| one.rang).count()), 2);
     assert_no_leaks_or_violations(ward, &phones);
 }

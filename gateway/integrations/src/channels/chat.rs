@@ -227,7 +227,7 @@ impl Chats {
         let calls = self.api.ward.notifications().calls().unwrap_or_default();
         let call = calls.iter().find(|call| (call.alarm.alarm, call.began.0) == (alarm, began));
         let Some(call) = call.filter(|_| by.role().is_clinical()) else {
-            return ("This alarm is resolved.".into(), true);
+            return ("This alarm is closed.".into(), true);
         };
         let with = reader.response_status(&call.alarm);
         if what == ACCEPT_ACTION && call.alarm.owner.is_some()
@@ -251,7 +251,7 @@ impl Chats {
         match call_api::<AlarmView>(&self.api, request, by).await {
             Ok(now) if what == ACCEPT_ACTION => (format!("{}.", reader.response_status(&now)), false),
             Ok(now) => (format!("Escalated. {}.", reader.response_status(&now)), false),
-            Err(stop) if stop.code() == Some("over") => ("This alarm is resolved.".into(), true),
+            Err(stop) if stop.code() == Some("over") => ("This alarm is closed.".into(), true),
             Err(stop) => (format!("Nothing was done: {stop}"), true),
         }
     }
