@@ -13,7 +13,7 @@ use std::{
 };
 
 /// The prerequisite of tests that need Python packages.
-pub const PYTHON_PACKAGES: &str =
+const PYTHON_PACKAGES: &str =
     "Python packages: pip install -r .ci/requirements.txt (VITALWARD_PYTHON selects the interpreter)";
 /// The prerequisite of tests that create a private network.
 pub const NETWORK_NAMESPACES: &str = "network namespaces: apt install iproute2 nftables, and run as root";
@@ -47,10 +47,16 @@ pub fn program(name: &str, install: &str) -> Option<PathBuf> {
 }
 
 /// Finds a Python interpreter that can import these comma-separated modules.
+///
+/// # Panics
+/// If the interpreter that `VITALWARD_PYTHON` selects cannot import them.
 pub fn python(modules: &str) -> Option<String> {
-    let python = env::var("VITALWARD_PYTHON").unwrap_or_else(|_| "python3".into());
-    let imported = Command::new(&python).args(["-c", &format!("import {modules}")]).output();
-    or_skip(imported.is_ok_and(|output| output.status.success()).then_some(python), PYTHON_PACKAGES)
+    let selected = env::var("VITALWARD_PYTHON");
+    let python = selected.as_deref().unwrap_or("python3");
+    let imported = Command::new(python).args(["-c", &format!("import {modules}")]).output();
+    let works = imported.as_ref().is_ok_and(|output| output.status.success());
+    assert!(works || selected.is_err(), "{python} cannot import {modules}: {imported:?}");
+    or_skip(works.then(|| python.into()), PYTHON_PACKAGES)
 }
 
 /// The root of the repository.

@@ -113,7 +113,10 @@ fn alarm_delay(case: &Case, before: impl Fn(f64) -> f64, vf: impl Fn(f64) -> f64
 #[test]
 fn disturbed_fibrillation_raises_an_alarm_in_time() {
     let Some(root) = prerequisites::recordings("") else { return };
-    let list = cases::find(&root).unwrap();
+    let Some(list) = prerequisites::or_skip(cases::find(&root), "rhythm cases in VITALWARD_RECORDINGS")
+    else {
+        return;
+    };
     let cases = cases::read(&list).unwrap();
     let records = |group| -> Vec<_> {
         cases.iter().filter(|case| case.group == group).map(|case| (case, read(&list, case))).collect()
