@@ -143,7 +143,8 @@ fn data_directory_path_is_limited_to_496_bytes() {
 fn network_file_system_is_reported_as_unsuitable() {
     let server = Path::new("/usr/lib/openssh/sftp-server");
     let (spot, has_client) = (TestHost::new(), Command::new("sshfs").arg("--version").output().is_ok());
-    let Some(namespace) = namespace().filter(|_| server.exists() && has_client) else {
+    let may_mount = fs::File::open("/dev/fuse").is_ok();
+    let Some(namespace) = namespace().filter(|_| server.exists() && has_client && may_mount) else {
         return prerequisites::skip("sshfs: apt install sshfs openssh-sftp-server, and run as root");
     };
     // Connect sshfs directly to `sftp-server` through pipes, without a network.

@@ -20,10 +20,11 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
-    /// Creates the namespaces and runs the setup `script` in them. Returns `None` if the script fails.
+    /// Creates the namespaces and runs the setup `script` in them. Returns `None` if either fails.
     pub(crate) fn new(parts: &'static str, script: &str) -> Option<Self> {
         let script = format!("{{ {script}; }} && echo ready || echo none; exec sleep 600");
         let spot = TestHost::new();
+        spot.run("unshare", &[parts, "true"]).code.filter(|code| *code == 0)?;
         let first = spot.start("unshare", &[parts, "bash", "-c", &script]);
         let first_line = first.wait_for("the namespace setup", |line| line == "ready" || line == "none");
         (first_line == "ready").then_some(Self { first, parts, spot })
