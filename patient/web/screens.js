@@ -72,7 +72,7 @@ function render() {
   const heading = document.querySelector("h1");
   document.title = `${heading?.textContent} – Vitalward`;
   const status = document.getElementById("call-status");
-  const urgency = status?.hasChildNodes() ? 1 + Number(mustTelephone()) : 0;
+  const urgency = status?.firstElementChild ? 1 + Number(mustTelephone()) : 0;
   if (urgency > callUrgency) status?.scrollIntoView({ block: "center" });
   callUrgency = urgency;
   if (screen.key !== shown) {
