@@ -1,10 +1,5 @@
 //! Tests of the legacy format with NIST vectors, captures from the legacy simulator, and corrupted streams.
-#![allow(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    clippy::print_stderr,
-    reason = "test helpers may panic"
-)]
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "test helpers may panic")]
 
 use proptest::prelude::*;
 use protocol::vitals::Decimal;

@@ -6,8 +6,7 @@
     clippy::indexing_slicing,
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
-    clippy::print_stderr,
-    reason = "test helpers may panic, cast synthetic samples and print skip notices"
+    reason = "test helpers may panic and cast synthetic samples"
 )]
 
 use std::{fs, path::Path, process::Command};
