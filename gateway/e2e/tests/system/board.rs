@@ -1,6 +1,6 @@
 //! Runs the wearable firmware on an emulated Cortex-M3 (with button, thermometer, EEPROMs and SD card) against a real
-//! gateway. `.ci/board` builds the loader and image and sets the environment variables; without them, the tests print
-//! SKIP.
+//! gateway. `.ci/board` builds the loader and image and sets the environment variables; without them, the tests are
+//! skipped.
 #![expect(clippy::print_stdout, reason = "memory use is printed for the CI log")]
 
 mod update;

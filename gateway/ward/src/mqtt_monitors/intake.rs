@@ -41,8 +41,8 @@ type ByDevice = BTreeMap<(DeviceId, WearableName), Unsaved>;
 
 impl MqttService<'_> {
     /// Processes a batch of MQTT messages. On success, each is stored or counted as dropped, and may be acknowledged.
-    /// Waits for as long as writes fail, and must not be cancelled. Returns the median age of the readings, which one
-    /// slow device clock cannot skew.
+    /// Waits for as long as writes fail, and must not be cancelled. Returns the readings' median age or queue delay,
+    /// whichever is greater.
     ///
     /// # Errors
     /// Fails if the gateway is stopping or the store fails. No message may be acknowledged then.
