@@ -167,7 +167,8 @@ async fn download_resumes_is_verified_and_is_deleted_on_withdrawal() {
     let mut patient = Patient::paired(&ward, &folder).await;
     let number = ward.write("Look", Some(&bytes)).await;
     let path = patient.until(ChatMessage::is_new).await.file.unwrap().path;
-    let part = || files(&folder).into_iter().find(|path| path.metadata().unwrap().len() > MB as u64);
+    let part =
+        || files(&folder).into_iter().find(|path| path.metadata().is_ok_and(|file| file.len() > MB as u64));
     ward.until("a partial download", async |_| part().is_some()).await;
     patient.stop().await;
     assert!(!path.exists(), "an incomplete file must not have its final name");

@@ -165,10 +165,7 @@ fn only_one_client_can_use_an_identity() {
     ward.patient("P001", &[]).end().assert_exit(69, &["in use by another running program"]);
 
     // A copy of the data directory has the same keys. Its login ends the first session, with an explanation.
-    let copy = TestHost::new();
-    let from = ward.spot.path().join("patient-P001");
-    let copied = Command::new("cp").arg("-a").arg(from).arg(copy.path()).status().unwrap();
-    assert!(copied.success());
+    let copy = ward.copy_patient("P001", &first);
     let second = ward.patient_at(&copy, "P001", &[]);
     wait_for_group_key(&second);
     first.wait(&json!({"event": "disconnected"}));

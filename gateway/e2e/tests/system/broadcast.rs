@@ -1,10 +1,8 @@
 //! Alert delivery: recipients, expiry, duplicates, and the report of patients who were not reached.
 
-use std::process::Command;
-
 use serde_json::{Value, json};
 
-use crate::support::{Program, TestHost, Ward, until, ward::wait_for_group_key};
+use crate::support::{Program, Ward, until, ward::wait_for_group_key};
 
 /// Returns the texts of the alerts that a patient client showed, excluding repeats.
 fn shown(patient: &Program) -> Vec<String> {
@@ -153,9 +151,7 @@ fn session_ended_by_doctor_cannot_be_resumed() {
     let ward = Ward::open();
     let patient = ward.pair("P001", &[]);
     // Simulate a stolen copy of the patient's data directory, including the session ticket.
-    let copy = TestHost::new();
-    let from = ward.spot.path().join("patient-P001");
-    assert!(Command::new("cp").arg("-a").arg(from).arg(copy.path()).status().unwrap().success());
+    let copy = ward.copy_patient("P001", &patient);
     assert_eq!(ward.cli_json(&["disconnect-all"]), 1);
     patient.end().assert_exit(0, &[]);
     // Wait for the journal row, because the same commit deletes the session token. The event line is printed earlier.

@@ -117,7 +117,9 @@ fn status_lists_clients_paired_after_the_backup() {
     let _known = ward.pair_wearable("W1", "P001", &[]);
     let words = ward.cli_json(&["recovery-key"])["words"].as_str().unwrap().to_owned();
     assert_eq!(ward.cli_json(&["backup", stick.to_str().unwrap()])["trouble"], Value::Null);
+    ward.gateway().signal("STOP");
     assert!(Command::new("cp").arg("-a").args([&stick, &drawer]).status().unwrap().success());
+    ward.gateway().signal("CONT");
     let later = ward.pair("P002", &[]);
     ward.take_gateway().kill();
     fs::remove_dir_all(ward.folder()).unwrap();

@@ -51,7 +51,9 @@ fn data_directory_is_private_and_contains_no_plaintext() {
             assert_eq!(mode & 0o077, 0, "{} has mode {mode:o}", path.display());
         }
     };
+    ward.gateway().signal("STOP");
     look(&ward);
+    ward.gateway().signal("CONT");
     ward.gateway().signal("TERM");
     ward.take_gateway().end().assert_exit(0, &[]);
     look(&ward);

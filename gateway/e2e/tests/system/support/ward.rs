@@ -239,6 +239,16 @@ impl Ward {
         patient
     }
 
+    /// Copies a running patient's data directory to a new host. The client is suspended meanwhile, because it renames files.
+    pub(crate) fn copy_patient(&self, id: &str, running: &Program) -> TestHost {
+        let copy = TestHost::new();
+        let [from, to] = [&self.spot, &copy].map(|host| format!("{}/patient-{id}", host.path().display()));
+        running.signal("STOP");
+        copy.run("cp", &["-a", &from, &to]).assert_exit(0, &[]);
+        running.signal("CONT");
+        copy
+    }
+
     /// Starts a wearable in the ward's home directory.
     pub(crate) fn wearable(&self, name: &str, more: &[&str]) -> Program {
         let line = ["--name", name, "--gateway", &self.wearables, "--headless"];
