@@ -51,6 +51,16 @@ impl Alarms {
         }
     }
 
+    /// Calls staff again for an accepted alarm that has no value, when its condition worsens without a change of priority.
+    pub fn worsen(&mut self, patient: &PatientId, condition: Condition, priority: Priority, now: Now) {
+        let alarm = self.active.get_mut(&Key::live(Some(patient), condition));
+        if let Some(alarm) = alarm.filter(|alarm| alarm.was_accepted() && priority <= alarm.priority) {
+            alarm.call.renew(now);
+            self.changes.push(alarm.change(Some(Step::Worse {}), now));
+            self.break_silence(priority);
+        }
+    }
+
     /// Lets the next finding of this condition skip the alarm delay, because it comes from a staff member's entry.
     pub fn expect(&mut self, patient: &PatientId, condition: Condition, _now: Now) {
         self.confirmed.insert(Key::live(Some(patient), condition));

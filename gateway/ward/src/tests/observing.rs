@@ -123,7 +123,10 @@ async fn abnormal_observation_alarms_immediately() {
     let confused = Observation { consciousness: Some(Consciousness::Confusion), ..Observation::default() };
     observe(&bed.ward, confused).await;
     let seen = bed.send_readings(BODY, &WELL).await;
-    assert_eq!(need(&seen.needs), Some((Condition::Score, Urgency::Medium)), "{:?}", seen.news2);
+    let alarms: Vec<_> = seen.needs.iter().map(|need| (need.condition, need.priority)).collect();
+    for condition in [Condition::Score, Condition::Consciousness] {
+        assert!(alarms.contains(&(condition, Urgency::Medium)), "{alarms:?}");
+    }
 }
 
 #[tokio::test]

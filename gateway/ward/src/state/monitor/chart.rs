@@ -60,6 +60,8 @@ pub(crate) struct Chart {
     pub(crate) floor: Total,
     /// The device readings that a wrong-patient mark removed. Withdrawing the mark restores them.
     pub(super) disowned: BTreeMap<Part, ChartValue>,
+    /// The ACVPU level at the last evaluation.
+    pub(super) evaluated_consciousness: Option<i16>,
     /// The last NEWS2 score of each hour.
     pub(crate) hours: VecDeque<(u64, u8)>,
 }
@@ -77,6 +79,10 @@ pub(crate) struct Assessment {
 }
 
 impl Chart {
+    pub(super) fn consciousness(&self) -> Option<i16> {
+        self.known.get(&Part::Consciousness).map(|known| known.value)
+    }
+
     pub(crate) fn record_signs(&mut self, signs: &Signs, at: Moment, by: Option<&str>) {
         for part in Part::ALL {
             if let Some(value) = signs.get(part) {

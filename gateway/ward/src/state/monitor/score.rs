@@ -69,6 +69,13 @@ impl Monitor {
         self.alarms.find(Some(patient), Condition::Score, score, now);
         self.alarms.find(Some(patient), Condition::ObservationDue, due, now);
 
+        if let Some(chart) = self.charts.get_mut(patient)
+            && let Some(level) = chart.consciousness()
+            && chart.evaluated_consciousness.replace(level).is_some_and(|before| level > before)
+            && let Some(found) = reduced_consciousness(level)
+        {
+            self.alarms.worsen(patient, Condition::Consciousness, found.priority, now);
+        }
         for condition in [Condition::Consciousness].into_iter().chain(Sign::ALL.map(Condition::Observed)) {
             let found = self.abnormal(cx, patient, condition, now);
             self.alarms.find(Some(patient), condition, found, now);
@@ -131,7 +138,7 @@ impl Monitor {
             (known, beyond(&cx.directory.get(patient)?.limits, sign, known.level())?)
         } else {
             let known = chart.known.get(&Part::Consciousness)?;
-            (known, unresponsive(known.value)?)
+            (known, reduced_consciousness(known.value)?)
         };
         let alarm = self.alarms.get(Some(patient), condition);
         let is_unanswered = alarm.is_some_and(|alarm| alarm.is_called() && alarm.call.owner().is_none());
@@ -290,6 +297,9 @@ impl Monitor {
         if self.alarms.get(Some(patient), Condition::Score).is_some_and(|alarm| alarm.was_raised_at(*at)) {
             chart.floor = Total::default();
         }
+        if let Some(found) = chart.consciousness().and_then(reduced_consciousness) {
+            self.alarms.correct(patient, Condition::Consciousness, *at, Some(found.priority), now);
+        }
         let rightly = priority(self.assess(cx, patient, now).shown);
         self.alarms.correct(patient, Condition::Score, *at, rightly, now);
         // If this was the only observation, remove the chart, unless device readings alone warrant a NEWS2 alarm.
@@ -384,8 +394,14 @@ impl Monitor {
         });
         let drowsy = observation
             .consciousness
-            .and_then(|level| unresponsive(level.number()))
+            .and_then(|level| reduced_consciousness(level.number()))
             .map(|found| (Condition::Consciousness, found));
+        if let Some((condition, found)) = drowsy
+            && observation.consciousness.map(Consciousness::number)
+                > self.charts.get(patient).and_then(Chart::consciousness)
+        {
+            self.alarms.worsen(patient, condition, found.priority, now);
+        }
         let is_unreported = |(condition, found): &(Condition, Finding)| {
             found.priority > Priority::Low
                 && self
@@ -446,10 +462,10 @@ fn beyond(limits: &Limits, sign: Sign, value: Level) -> Option<Finding> {
     Some(Finding { value: Some(value), limit: rule.passed_by(value), ..Finding::of(rule.priority(value)?) })
 }
 
-/// Reduced consciousness needs its own alarm: NEWS2 gives an unresponsive adult only 3 points, and a child none.
-fn unresponsive(level: i16) -> Option<Finding> {
+/// Reduced consciousness needs its own alarm: NEWS2 gives a confused or unresponsive adult only 3 points, and a child none.
+fn reduced_consciousness(level: i16) -> Option<Finding> {
     let priority = if level >= Consciousness::Pain.number() { Priority::High } else { Priority::Medium };
-    (level >= Consciousness::Voice.number()).then(|| Finding::of(priority))
+    (level >= Consciousness::Confusion.number()).then(|| Finding::of(priority))
 }
 
 /// The signs that NEWS2 takes from measured quantities and from a cuff's systolic pressure.
