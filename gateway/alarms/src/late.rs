@@ -12,7 +12,7 @@ use super::{Alarm, Alarms, Condition, Finding, Key, Latch, Moment, Step, deterio
 pub(crate) const ADJOINING: Duration = Duration::from_secs(20);
 /// A late episode that continues for this long after its alarm was accepted calls staff again. This happens when all of
 /// a device's readings arrive late.
-const STILL_GOING: Duration = Duration::from_secs(240);
+pub(crate) const STILL_GOING: Duration = Duration::from_secs(240);
 
 impl Alarms {
     /// Reports an episode that lasted from `onset` until `end`. Repeating or extending a report raises nothing new.

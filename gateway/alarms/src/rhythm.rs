@@ -24,6 +24,8 @@ const LINK_SLACK: Duration = Duration::from_secs(10);
 /// Brief VT that keeps returning for this long, without a recovery in between, is high priority: it may be fibrillation
 /// under noise.
 const INCESSANT: Duration = Duration::from_secs(60);
+/// After an unreadable ECG, fibrillation can read as brief VT for this long, until the device confirms it again.
+const RECONFIRMATION: Duration = Duration::from_secs(10);
 
 /// A rhythm that raises an alarm. Asystole is [`Condition::NoHeartbeat`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, strum::EnumIter)]
@@ -138,6 +140,7 @@ pub(crate) struct Analysis {
     courses: Vec<(Arrhythmia, MeasurementTracks)>,
     /// Whether the electrodes have been attached to the patient at some point.
     was_attached: bool,
+    last_unreadable: Option<At>,
 }
 
 impl Analysis {
@@ -157,6 +160,9 @@ impl Analysis {
         evaluated: &mut Evaluated,
     ) {
         self.was_attached |= !matches!(rhythm, Err(Reason::NO_SIGNAL | Reason::SETTLING | Reason::LEAD_OFF));
+        self.last_unreadable = rhythm.is_err().then_some(timing.at).or(self.last_unreadable);
+        let may_be_fibrillation = rhythm == Ok(Rhythm::VENTRICULAR_TACHYCARDIA)
+            && self.last_unreadable.is_some_and(|last| timing.at.distance(last) <= RECONFIRMATION);
         let mut rate = None;
         if let Some((kind, _)) = rhythm.ok().and_then(Arrhythmia::of) {
             self.course(kind);
@@ -166,7 +172,9 @@ impl Analysis {
         }
         for (kind, course) in &mut self.courses {
             let was_alarm = course.live.alarm.is_some();
-            let reading = rhythm.ok().and_then(|rhythm| kind.reading(rhythm, rate, limits));
+            let is_hidden = may_be_fibrillation && *kind == Arrhythmia::VentricularFibrillation;
+            let reading =
+                rhythm.ok().filter(|_| !is_hidden).and_then(|rhythm| kind.reading(rhythm, rate, limits));
             if let Some(late) = course.add(reading, timing, Delays::default()) {
                 evaluated.late.push((
                     Condition::Rhythm(*kind),

@@ -15,6 +15,7 @@ use super::{
     channel::{Channel, Channels, Rules, Sensor},
     course::{LateEpisode, MeasurementTracks, Timing, episode},
     heart::{ASYSTOLE_AFTER, Asystole, NO_BEAT_AFTER, Report, UNCONFIRMED_AFTER},
+    late::STILL_GOING,
     limits::{Level, LimitZone, Limits, Rule, Side, Sign},
     rhythm::Analysis,
     track::{At, Delays, JITTER, Reading, Track},
@@ -82,6 +83,17 @@ pub struct SignEvaluator {
     /// Boxed, because the map allocates room for eleven values at once.
     pub(crate) devices: BTreeMap<DeviceId, Box<DeviceSigns>>,
     pub(crate) asystole: Option<Asystole>,
+    restored: Vec<RestoredEpisode>,
+}
+
+/// An accepted alarm that was ongoing before a restart.
+#[derive(Debug)]
+struct RestoredEpisode {
+    condition: Condition,
+    device: Option<DeviceId>,
+    onset: At,
+    /// A backlog that starts later than this may follow an unseen recovery.
+    continues_until: At,
 }
 
 /// The evaluation state of one of a patient's devices.
@@ -97,6 +109,8 @@ pub(crate) struct DeviceSigns {
     pub(crate) oximeter: Option<(At, Result<bool, Reason>)>,
     /// The age up to which the device's values count as current.
     pub(crate) limit: Duration,
+    /// The time of the oldest sample evaluated.
+    oldest: Option<At>,
 }
 
 impl DeviceSigns {
@@ -156,7 +170,7 @@ impl SignEvaluator {
     #[must_use]
     pub fn new(limits: Limits) -> Self {
         let rules = Sign::ALL.map(|sign| limits.rule(sign));
-        Self { limits, rules, devices: BTreeMap::new(), asystole: None }
+        Self { limits, rules, devices: BTreeMap::new(), asystole: None, restored: Vec::new() }
     }
 
     /// The alarm limits in force.
@@ -200,6 +214,16 @@ impl SignEvaluator {
     pub fn restore(&mut self, alarm: &Alarm, now: Monotonic) {
         let Alarm { priority, value, limit, device, .. } = *alarm;
         let found = Finding { value, limit, device, ..Finding::of(priority) };
+        if let Some(accepted) = alarm.call.accepted() {
+            let began = alarm.returned.unwrap_or(alarm.began);
+            let (restart, age) = (At::from(now), began.elapsed(now));
+            self.restored.push(RestoredEpisode {
+                condition: alarm.condition,
+                device,
+                onset: restart.minus(age),
+                continues_until: restart.minus((began.wall + age).since(accepted + STILL_GOING)),
+            });
+        }
         match (alarm.condition, device) {
             (Condition::NoHeartbeat, _) => self.asystole = Some(Asystole::noticed(alarm.began)),
             (Condition::TooLow(sign), _) => self.resume_on(sign, alarm.sensor, Side::Low, found, now),
@@ -252,6 +276,16 @@ impl SignEvaluator {
         worn.limit = timing.limit;
         worn.add_heart((device, sample), report, range, timing, &mut evaluated);
         worn.channels.add((device, sample), &self.rules, timing, &mut evaluated);
+        let oldest = *worn.oldest.insert(worn.oldest.unwrap_or(timing.at).min(timing.at));
+        // A backlog that starts in mid-episode continues the alarm from before the restart.
+        for (condition, _, [onset, _], _) in &mut evaluated.late {
+            if let Some(restored) = self.restored.iter().find(|restored| restored.condition == *condition)
+                && restored.device.is_none_or(|own| own == device)
+                && *onset <= oldest.min(restored.continues_until)
+            {
+                *onset = restored.onset.min(*onset);
+            }
+        }
         // A missing finger pulse is not a cardiac arrest if another device measured the heart rate meanwhile.
         evaluated.late.retain(|(condition, _, span, _)| {
             *condition != Condition::NoPulse

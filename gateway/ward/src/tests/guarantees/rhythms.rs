@@ -121,6 +121,40 @@ async fn accepted_rhythm_calls_again_when_it_worsens_lasts_or_returns() {
 }
 
 #[tokio::test]
+async fn brief_vt_after_reattaching_the_leads_does_not_end_fibrillation() {
+    let mut scene = monitored().await;
+    scene.run(10, &finding(Rhythm::VENTRICULAR_FIBRILLATION, 0));
+    scene.accept("A");
+    scene.run(5, &unreadable(Reason::LEAD_OFF));
+    scene.run(1, &finding(Rhythm::VENTRICULAR_TACHYCARDIA, 180));
+    assert!(scene.alarms().iter().any(|alarm| alarm["condition"] == "ventricular_fibrillation"));
+    scene.run(15, &finding(Rhythm::VENTRICULAR_TACHYCARDIA, 180));
+    scene.accept("A");
+    scene.run(1, &finding(Rhythm::VENTRICULAR_FIBRILLATION, 0));
+    assert_eq!(scene.call()["condition"], "ventricular_fibrillation", "a later relapse calls again");
+}
+
+#[tokio::test]
+async fn backlog_after_a_restart_calls_again_only_for_a_relapse() {
+    let low_spo2 = [with(SPO2, 70), vec![Rhythm::NO_FINDING.quantity()]].concat();
+    for critical in [finding(Rhythm::VENTRICULAR_FIBRILLATION, 0), finding(Rhythm::ASYSTOLE, 0), low_spo2] {
+        for (recovery, newest_first) in [(0, false), (0, true), (30, false), (30, true)] {
+            let mut scene = monitored().await;
+            scene.run(20, &critical);
+            scene.accept("A");
+            scene.run(15, &critical);
+            scene.disconnect();
+            scene.run(recovery, &sinus());
+            scene.run(50, &critical);
+            scene.restart().await;
+            scene.reconnect(newest_first);
+            scene.run(10, &critical);
+            assert_eq!(scene.calls().len(), usize::from(recovery > 0), "{:?}", scene.alarms());
+        }
+    }
+}
+
+#[tokio::test]
 async fn rhythm_is_not_shown_as_current_beside_a_normal_ecg() {
     for restarts in [false, true] {
         let mut scene = monitored().await;
