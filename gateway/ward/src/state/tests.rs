@@ -29,7 +29,12 @@ fn desaturated() -> State {
         State::new(Roster::new(GatewayId::from_bytes(Default::default()), 1, at(0).mono, &mut system_rng()));
     state.directory.insert(Person::new(id("P001"), at(0).wall));
     state.assign_source(&id("P001"), DEVICE, None, at(0));
-    for now in (1..=20).map(at) {
+    desaturate(&mut state, 0);
+    state
+}
+
+fn desaturate(state: &mut State, start: u64) {
+    for now in (start + 1..=start + 20).map(at) {
         let sample = Sample {
             seq: Seq(now.mono.0 / 1_000),
             boot: BootId(1),
@@ -39,7 +44,24 @@ fn desaturated() -> State {
         };
         state.receive(DEVICE, &id("P001"), at(0).wall, &[sample], true, now);
     }
-    state
+}
+
+#[test]
+fn samples_in_flight_do_not_reach_the_former_wearer() {
+    for is_reassigned in [false, true] {
+        let mut state = desaturated();
+        if is_reassigned {
+            state.assign_source(&id("P002"), DEVICE, None, at(21));
+        } else {
+            state.load_assignments(&[], state.devices.version(), at(21));
+        }
+        let is_in_alarm = |state: &State| state.monitor.alarms().iter().any(|alarm| alarm.latch.is_none());
+        desaturate(&mut state, 21);
+        assert!(!is_in_alarm(&state));
+        state.assign_source(&id("P001"), DEVICE, None, at(42));
+        desaturate(&mut state, 42);
+        assert!(is_in_alarm(&state));
+    }
 }
 
 #[test]

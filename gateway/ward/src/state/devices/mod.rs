@@ -57,6 +57,7 @@ pub(crate) struct Devices {
     worn: IdMap<PatientId, Vec<AssignedDevice>>,
     /// The reverse of `worn`.
     wearers: BTreeMap<DeviceId, PatientId>,
+    former_wearers: IdMap<DeviceId, BTreeSet<PatientId>>,
     is_loaded: bool,
     /// Counts the changes of assignments. `changed_in` has the version of each device's last one.
     version: u64,
@@ -142,9 +143,10 @@ impl Devices {
         self.wearers.get(&device)
     }
 
-    /// Whether a device has lost its patient since start-up, and has no new one.
-    pub(crate) fn was_unassigned(&self, device: DeviceId) -> bool {
-        self.wearer(device).is_none() && self.changed_in.contains_key(&device)
+    /// Whether a device was taken from this patient, and not given back.
+    pub(crate) fn was_taken_from(&self, patient: &PatientId, device: DeviceId) -> bool {
+        self.former_wearers.get(&device).is_some_and(|all| all.contains(patient))
+            && self.wearer(device) != Some(patient)
     }
 
     pub(crate) fn wearers(&self) -> BTreeMap<DeviceId, PatientId> {
@@ -174,6 +176,7 @@ impl Devices {
 
     pub(super) fn unassign(&mut self, patient: &PatientId, device: DeviceId) {
         self.worn.get_mut(patient).into_iter().for_each(|worn| worn.retain(|worn| worn.device != device));
+        self.former_wearers.entry(device).or_default().insert(patient.clone());
         if self.wearer(device) == Some(patient) {
             self.mark_changed(device);
             self.wearers.remove(&device);
