@@ -11,6 +11,8 @@ use flate2::{Compression, write::GzEncoder};
 use rust_embed::Embed;
 use sha2::{Digest, Sha256};
 
+use crate::routes::HEADERS;
+
 #[derive(Embed)]
 #[folder = "../../patient/web"]
 struct Embedded;
@@ -25,7 +27,7 @@ struct File {
 #[derive(Debug)]
 pub(crate) struct App {
     files: BTreeMap<String, File>,
-    /// A hash of all files. The service worker caches each version as a whole.
+    /// A hash of all files and their headers. The service worker caches each version as a whole.
     version: String,
 }
 
@@ -37,9 +39,9 @@ impl App {
             .filter(|name| name != "types.js")
             .filter_map(|name| Some((format!("/{name}"), Embedded::get(&name)?.data.into_owned())))
             .collect();
-        let hash = files
-            .iter()
-            .fold(Sha256::new(), |hash, (name, bytes)| hash.chain_update(name).chain_update(bytes));
+        let headers = Sha256::new_with_prefix(format!("{HEADERS:?}"));
+        let hash =
+            files.iter().fold(headers, |hash, (name, bytes)| hash.chain_update(name).chain_update(bytes));
         let version = hex::encode(hash.finalize().get(..8).unwrap_or_default());
         let names = serde_json::json!(files.keys().collect::<Vec<_>>()).to_string();
         if let Some(worker) = files.get_mut("/worker.js") {

@@ -48,7 +48,7 @@ const SOURCE_QUOTA: Quota = Quota::per_second(count(50)).allow_burst(count(1_000
 const PATIENT_QUOTA: Quota = Quota::per_minute(count(60));
 /// Connections per patient that are exempt from their source's limits.
 const CONNECTION_QUOTA: Quota = Quota::per_minute(count(12));
-const HEADERS: [(&str, &str); 5] = [
+pub(crate) const HEADERS: [(&str, &str); 5] = [
     (
         "content-security-policy",
         "default-src 'self'; script-src 'self' 'wasm-unsafe-eval'; img-src 'self' blob:; frame-ancestors 'none'; base-uri 'none'; form-action 'none'",
@@ -181,7 +181,9 @@ pub(crate) fn router(site: Arc<Site>) -> Router {
 }
 
 async fn add_headers(mut response: Response) -> Response {
-    for (name, value) in HEADERS {
+    // A browser keeps a cached file's headers, so a revalidation need not repeat them.
+    let is_cached = response.status() == StatusCode::NOT_MODIFIED;
+    for (name, value) in HEADERS.into_iter().filter(|(name, _)| !is_cached || *name == "cache-control") {
         response.headers_mut().insert(HeaderName::from_static(name), HeaderValue::from_static(value));
     }
     response
