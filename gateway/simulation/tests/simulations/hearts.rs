@@ -11,7 +11,7 @@
 )]
 
 #[expect(dead_code, reason = "only the firmware's tests use all of this module")]
-#[path = "../../../wearable-fw/core/tests/extremes/patient.rs"]
+#[path = "../../../../wearable-fw/core/tests/extremes/patient.rs"]
 mod patient;
 
 use std::time::Duration;
