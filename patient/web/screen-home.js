@@ -13,7 +13,7 @@ import { number, phrase, t } from "./words.js";
 
 /** @import { Icon } from "./components.js" */
 
-export function clinicName() {
+function clinicName() {
   return state.view.names.clinic || state.portal?.clinic || t("clinic");
 }
 

@@ -203,12 +203,13 @@ test("a call for help shows who accepted it, and can be cancelled", async () => 
       return { release: () => { window.locks -= 1; } };
     };
   });
-  await page.setViewportSize({ width: 160, height: 300 });
+  await page.setViewportSize({ width: 320, height: 400 });
   await page.evaluate(() => window.scrollTo(0, document.body.scrollHeight));
-  await press("I need help");
+  // The driver's own click would scroll the page.
+  await page.getByRole("button", { name: "I need help" }).dispatchEvent("click");
   await see("Your clinic has your call");
   const status = await page.locator("#call-status").boundingBox();
-  assert.ok(status.y + status.height > 150 && status.y < 300, `the call's status scrolls into view: ${JSON.stringify(status)}`);
+  assert.ok(status.y >= 0 && status.y + status.height <= 400, `the call's status scrolls into view: ${JSON.stringify(status)}`);
   assert.equal(await page.evaluate(() => window.locks), 1, "the screen stays on");
   await checkScreen(page, "help");
   ward.acceptAs("Nurse A", helpAlarm().alarm);
