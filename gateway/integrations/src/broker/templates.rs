@@ -14,7 +14,7 @@ const MAX_PACKET: usize = MAX_MESSAGE + 512;
 pub(super) fn with_custom_lines(text: &str, before: Option<&str>) -> String {
     let own = before.and_then(|before| before.split_once(CUSTOM_LINES_MARKER)).map_or("", |(_, own)| own);
     format!(
-        "# Every `gateway broker` command writes this anew; your own lines go at the end.\n{text}\n{CUSTOM_LINES_MARKER}{own}"
+        "# Every `gateway broker` command regenerates this file. Add your own lines at the end.\n{text}\n{CUSTOM_LINES_MARKER}{own}"
     )
 }
 
@@ -24,14 +24,14 @@ pub(super) fn configuration(plan: &Plan, folder: &BrokerDir) -> String {
     let tls = format!(
         "certfile {path}/certs/server.crt
 keyfile {path}/certs/server.key
-# The oldest that is taken.
+# Minimum accepted version.
 tls_version tlsv1.2
 ciphers ECDHE+AESGCM:ECDHE+CHACHA20"
     );
     let network = plan.network.map(|network| {
         format!(
             "
-# The network: nobody without a certificate, whose name is then the user.
+# Network clients need a certificate. Its name is their user name.
 listener {} {}
 {tls}
 cafile {path}/certs/ca.crt

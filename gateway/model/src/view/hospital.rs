@@ -67,7 +67,7 @@ impl HospitalStatus {
             (self.keys == 0).then(|| "no MQTT monitor has a key yet; to add one, run: gateway keys import FILE, or gateway keys provision DEVICE".into()),
             some(&self.without_bed).map(|who| format!("NOT MONITORING {who}: a new device cannot get a bed until storage works again")),
             some(&self.late).map(|who| {
-                format!("readings of {who} arrive too old to be shown as current: the broker delayed them, or a clock is behind (a time without a zone is UTC)")
+                format!("readings of {who} arrive too old, so screens and alarms may lag: the broker delayed them, or a clock is behind (a time without a zone is UTC)")
             }),
             some(&self.undated).map(|who| {
                 format!("readings of {who} have no timestamp or one in the future, so delays may go undetected: set the device's clock")
