@@ -125,6 +125,7 @@ impl Channels {
     }
 
     /// Finds or adds the channel of a sensor.
+    #[inline]
     pub(crate) fn of_sensor(&mut self, sign: Sign, sensor: Option<Sensor>) -> Option<&mut Channel> {
         if matches!(sensor, None | Some(Sensor::Cuff)) {
             return self.first.get_mut(sign as usize);

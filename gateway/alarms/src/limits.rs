@@ -18,7 +18,8 @@ impl Level {
     #[must_use]
     #[expect(clippy::cast_possible_truncation, reason = "the value is clamped to fit an i32")]
     pub fn of(number: f64) -> Self {
-        Self((number * 10.0).round().clamp(-1e9, 1e9) as i32)
+        // `round` is a library call on x86-64, and this runs for every reading.
+        Self((number * 10.0 + 0.5_f64.copysign(number)).clamp(-1e9, 1e9) as i32)
     }
 
     pub(crate) const fn whole(number: i32) -> Self {
