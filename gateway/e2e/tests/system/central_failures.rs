@@ -47,12 +47,14 @@ fn records_arrive_once_when_nats_nodes_are_killed() {
     region.assert_received_once(&north, "kill -9 of the leader");
 
     let second = (first + 1) % 3;
+    // The status is refreshed periodically, so it may still show the first outage.
+    north.wait_for_connection(true);
     region.stage.kill_node(second);
-    north.wait_for_connection(false);
     north.sends_while(|| {});
     north.until("the gateway reports its backlog", || {
         (north.central_status()["unsent"].as_u64() >= Some(300)).then_some(())
     });
+    north.wait_for_connection(false);
     assert!(
         north.ward.cli(&["status"]).text().contains("Monitoring continues, and records will be sent later")
     );
