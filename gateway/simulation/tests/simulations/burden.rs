@@ -1,6 +1,6 @@
 //! Alarm burden (alarm fatigue): how often ordinary recordings cause a call to staff, and how many alarms unstable
 //! links raise. `--nocapture` prints the figures.
-#![allow(clippy::unwrap_used, clippy::print_stderr, reason = "test helpers")]
+#![allow(clippy::print_stderr, reason = "the tests print figures")]
 
 use std::{collections::BTreeMap, time::Duration};
 

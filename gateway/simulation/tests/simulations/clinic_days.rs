@@ -1,10 +1,4 @@
 //! Endurance (soak) tests: runs a clinic for two days and for a week of simulated time.
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::indexing_slicing,
-    reason = "test helpers may panic"
-)]
 
 use std::time::Duration;
 

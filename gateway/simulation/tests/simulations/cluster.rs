@@ -2,12 +2,6 @@
 //! delays or drops data. The invariants are checked after every event.
 //!
 //! `VITALWARD_SIM_RUNS=5000` runs more seeds than CI does; `VITALWARD_SEED=n` reproduces one run.
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::indexing_slicing,
-    reason = "test helpers may panic"
-)]
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,5 @@
 //! Tests conversations under faults: simultaneous messages, clock skew, interrupted attachments, crashes and restores
 //! from backup. `VITALWARD_SIM_RUNS` sets the number of runs; `VITALWARD_SEED` reproduces one.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "test helpers may panic")]
 
 use std::{collections::BTreeMap, time::Duration};
 

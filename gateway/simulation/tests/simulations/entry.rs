@@ -1,10 +1,4 @@
 //! Tests pairing codes and session tokens against the real gateway. The tests relay every byte themselves.
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::indexing_slicing,
-    reason = "test helpers may panic"
-)]
 
 use std::{collections::BTreeMap, sync::Arc};
 

@@ -1,13 +1,10 @@
 //! Plays heart recordings through the firmware and the gateway's alarms in simulated time, including a known false
 //! asystole and recordings edited to contain a real one.
 #![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::indexing_slicing,
     clippy::print_stderr,
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
-    reason = "test helpers may panic, and sample counts fit their types"
+    reason = "the tests print figures, and sample counts fit their types"
 )]
 
 #[expect(dead_code, reason = "only the firmware's tests use all of this module")]

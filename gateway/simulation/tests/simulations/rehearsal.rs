@@ -1,5 +1,4 @@
 //! Compares the alarm-limit preview, which replays stored samples, with the alarms that were really raised.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "test helpers may panic")]
 
 use std::time::Duration;
 

@@ -1,5 +1,4 @@
 //! Tests a home whose computer and wearable share a link of 16 kbit/s, with the real firmware and gateway.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "test helpers may panic")]
 
 use std::time::Duration;
 
