@@ -4,7 +4,7 @@
 use std::{sync::Arc, time::Duration};
 
 use axum::{
-    body::{Body, to_bytes},
+    body::{Body, HttpBody, to_bytes},
     extract::{Request, State},
     http::{
         HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, Version, header,
@@ -33,15 +33,12 @@ const HEADERS: [(HeaderName, &str); 6] = [
     (HeaderName::from_static("cross-origin-resource-policy"), "same-origin"),
 ];
 
-/// Time and size limits for draining an unauthenticated request's body before the 401 is sent.
+/// Time and size limits for draining a request's unread body before the response is sent.
 const LINGER: Duration = Duration::from_secs(1);
 const DISCARDED: usize = 16 << 10;
 
 pub(crate) async fn guard(State(api): State<Arc<Api>>, request: Request, next: Next) -> Response {
     let mut response = match refusal(&api, &request) {
-        Some((status, message)) if request.uri().path().starts_with("/fhir") => {
-            crate::fhir::Failure(status, message, None).into_response()
-        }
         Some(refusal @ (StatusCode::PAYLOAD_TOO_LARGE, _)) if request.version() == Version::HTTP_2 => {
             // Dropping the body would reset the stream before a client that is still sending reads the response.
             tokio::spawn(timeout(
@@ -54,11 +51,10 @@ pub(crate) async fn guard(State(api): State<Arc<Api>>, request: Request, next: N
             ));
             refusal.into_response()
         }
-        Some(refusal) => refusal.into_response(),
-        None if request.version() == Version::HTTP_2 && request.method() == Method::POST => {
-            run_and_drain_body(request, next).await
+        refusal if request.version() == Version::HTTP_2 && !request.body().is_end_stream() => {
+            respond_and_drain_body(refusal, request, next).await
         }
-        None => next.run(request).await,
+        refusal => respond(refusal, request, next).await,
     };
     let headers = response.headers_mut();
     for (name, value) in HEADERS {
@@ -71,9 +67,23 @@ pub(crate) async fn guard(State(api): State<Arc<Api>>, request: Request, next: N
     response
 }
 
-/// Runs a request, and drains its body before returning a 401. HTTP/2 resets a stream that is answered early, and curl
-/// 7.88 then reports the reset instead of the 401.
-async fn run_and_drain_body(request: Request, next: Next) -> Response {
+async fn respond(refusal: Option<(StatusCode, String)>, request: Request, next: Next) -> Response {
+    match refusal {
+        Some((status, message)) if request.uri().path().starts_with("/fhir") => {
+            crate::fhir::Failure(status, message, None).into_response()
+        }
+        Some(refusal) => refusal.into_response(),
+        None => next.run(request).await,
+    }
+}
+
+/// Reads the rest of the request's body before responding. HTTP/2 resets a stream that is answered early, and curl 7.88
+/// then reports the reset instead of the response.
+async fn respond_and_drain_body(
+    refusal: Option<(StatusCode, String)>,
+    request: Request,
+    next: Next,
+) -> Response {
     let (parts, body) = request.into_parts();
     let body = Arc::new(Mutex::new(body.into_data_stream().fuse()));
     let rest = || {
@@ -83,10 +93,8 @@ async fn run_and_drain_body(request: Request, next: Next) -> Response {
         });
         Body::from_stream(pieces.fuse())
     };
-    let response = next.run(Request::from_parts(parts, rest())).await;
-    if response.status() == StatusCode::UNAUTHORIZED {
-        timeout(LINGER, to_bytes(rest(), DISCARDED)).await.ok();
-    }
+    let response = respond(refusal, Request::from_parts(parts, rest()), next).await;
+    timeout(LINGER, to_bytes(rest(), DISCARDED)).await.ok();
     response
 }
 

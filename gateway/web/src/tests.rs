@@ -9,7 +9,7 @@ use axum::{
     body::{Body, to_bytes},
     extract::Request,
     http::{
-        HeaderMap, Method, StatusCode,
+        HeaderMap, Method, StatusCode, Version,
         header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, COOKIE, HOST, ORIGIN, SET_COOKIE},
     },
 };
@@ -176,6 +176,29 @@ async fn foreign_hosts_and_origins_are_rejected() {
         StatusCode::BAD_REQUEST,
         "a same-origin request reaches the handler"
     );
+}
+
+#[tokio::test]
+async fn http2_request_is_read_before_any_response() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut browser = Browser::new(&ward(folder.path()).await);
+    browser.post("/enter", &json!({ "name": "nurse", "pin": "4071" })).await;
+    for (method, path, host, status) in [
+        ("POST", "/leave", HERE, 204),
+        ("POST", "/api/keys", HERE, 401),
+        ("PUT", "/me", HERE, 405),
+        ("POST", "/enter", "other.example", 421),
+    ] {
+        let (source, local) = ("127.0.0.1".parse().unwrap(), HERE.parse().unwrap());
+        let request = Request::builder().version(Version::HTTP_2).method(method).uri(path);
+        let request = request.extension(ConnectionInfo { source, local, is_known: Arc::default() });
+        let (read, mut was_read) = tokio::sync::oneshot::channel();
+        let body = futures_util::stream::once(async { read.send(()).map(|()| "{}").or(Err("too late")) });
+        let request =
+            request.header(HOST, host).header(COOKIE, &browser.cookie).body(Body::from_stream(body));
+        let response = browser.routes.clone().oneshot(request.unwrap()).await.unwrap();
+        assert_eq!((response.status().as_u16(), was_read.try_recv()), (status, Ok(())), "{method} {path}");
+    }
 }
 
 #[tokio::test]

@@ -20,8 +20,9 @@ impl<'a> Https<'a> {
     /// Returns a request's HTTP status and body. Cookies persist between calls.
     pub(crate) fn curl(&self, path: &str, token: &str, more: &[&str]) -> (u16, String) {
         let mut curl =
-            self.ward.spot.command("curl", &["-sk", "--noproxy", "*", "-m", "15", "-w", "\n%{http_code}"]);
+            self.ward.spot.command("curl", &["-sSk", "--noproxy", "*", "-m", "15", "-w", "\n%{http_code}"]);
         curl.current_dir(self.ward.spot.path()).args(["-b", "cookies", "-c", "cookies"]);
+        curl.stderr(std::process::Stdio::inherit());
         if !token.is_empty() {
             curl.args(["-H", &format!("Authorization: Bearer {token}")]);
         }
