@@ -139,8 +139,8 @@ impl Subscriber {
                 loop {
                     if let Err(error) = self.preview().await {
                         tracing::debug!(trouble = %error, "cannot preview the newest MQTT readings, so they appear only after the broker's backlog is processed");
+                        pause.wait().await;
                     }
-                    pause.wait().await;
                 }
             };
             tokio::select! {
@@ -150,11 +150,15 @@ impl Subscriber {
         }
     }
 
+    /// Previews readings until the connection fails or falls behind.
     async fn preview(&self) -> Result<(), BrokerError> {
         let mut link = self.connect(Delivery::Passing).await?;
+        let connected = self.ward.now().wall;
         loop {
             let (batch, _) = self.gather(&mut link).await?;
-            self.ward.mqtt().preview_messages(&messages(&batch), &self.source).await;
+            if !self.ward.mqtt().preview_messages(&messages(&batch), &self.source, connected).await {
+                return Ok(());
+            }
         }
     }
 

@@ -7,40 +7,54 @@ use protocol::time::Monotonic;
 
 /// The time in the queue that counts as a backlog.
 const MAX_DELAY: Duration = Duration::from_secs(10);
-/// A longer pause between batches shows that the queue was empty.
+/// A pause between batches shows that the queue was empty if it is longer than this and than the last batch.
 const MAX_PAUSE: Duration = Duration::from_secs(2);
+/// The limit on how far a slow batch extends that pause.
+const SLOWEST_BATCH: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
 pub(crate) struct Backlog {
-    storing_since: Option<Monotonic>,
+    storing: Option<Batch>,
     idle_since: Option<Monotonic>,
-    /// When the last delayed batch began or finished. A prompt batch does not clear it, because it may be from another
-    /// broker.
+    /// How long the last batch took. A gateway that is short of CPU time also needs longer between batches.
+    pace: Duration,
+    /// When the last delayed batch finished. A prompt batch does not clear it, because it may be from another broker.
     last_delayed: Option<Monotonic>,
 }
 
+#[derive(Debug, Clone, Copy)]
+struct Batch {
+    since: Monotonic,
+    preparation: Duration,
+    is_delayed: bool,
+}
+
 impl Backlog {
-    /// Records the start of a batch whose readings have waited for `delay`.
-    pub(super) fn begin_batch(&mut self, delay: Duration, now: Monotonic) {
-        self.storing_since = Some(now);
-        if delay >= MAX_DELAY && self.idle_since.is_some_and(|since| now.since(since) <= MAX_PAUSE) {
-            self.last_delayed = Some(now);
-        }
+    /// Records the start of a batch that waited at the broker for `delay`, and took `preparation` to read and decrypt.
+    pub(super) fn begin_batch(&mut self, delay: Duration, preparation: Duration, now: Monotonic) {
+        let is_continuous =
+            self.idle_since.is_some_and(|since| now.since(since) <= preparation + MAX_PAUSE.max(self.pace));
+        let is_delayed = is_continuous && delay >= MAX_DELAY;
+        self.storing = Some(Batch { since: now, preparation, is_delayed });
     }
 
     pub(super) fn end_batch(&mut self, now: Monotonic) {
-        if self.is_stalled(now) {
+        if self.is_storing_late(now) {
             self.last_delayed = Some(now);
         }
-        (self.storing_since, self.idle_since) = (None, Some(now));
+        if let Some(batch) = self.storing.take() {
+            self.pace = (batch.preparation + now.since(batch.since)).min(SLOWEST_BATCH);
+        }
+        self.idle_since = Some(now);
     }
 
-    fn is_stalled(&self, now: Monotonic) -> bool {
-        self.storing_since.is_some_and(|since| now.since(since) >= MAX_DELAY)
+    fn is_storing_late(&self, now: Monotonic) -> bool {
+        self.storing.is_some_and(|batch| batch.is_delayed || now.since(batch.since) >= MAX_DELAY)
     }
 
     pub(crate) fn exists(&self, now: Monotonic) -> bool {
-        self.is_stalled(now) || self.last_delayed.is_some_and(|at| now.since(at) <= MAX_DELAY)
+        self.is_storing_late(now)
+            || self.last_delayed.is_some_and(|at| now.since(at) <= MAX_DELAY + self.pace)
     }
 }
 
@@ -52,10 +66,30 @@ mod tests {
     fn old_reading_after_a_pause_is_no_backlog() {
         let mut backlog = Backlog::default();
         let found = [0, 20_000, 20_100].map(Monotonic).map(|now| {
-            backlog.begin_batch(Duration::from_secs(100), now);
+            backlog.begin_batch(Duration::from_secs(100), Duration::ZERO, now);
             backlog.end_batch(now);
             backlog.exists(now)
         });
         assert_eq!(found, [false, false, true]);
+    }
+
+    #[test]
+    fn backlog_lasts_through_slow_batches_and_ends_after_them() {
+        for (pause, preparation, storing) in [(0, 4, 8), (3, 15, 9), (5, 20, 40)] {
+            let (mut backlog, cycle) = (Backlog::default(), pause + preparation + storing);
+            for second in 1..=5 * cycle {
+                let now = Monotonic(second * 1_000);
+                if second % cycle == pause + preparation {
+                    backlog.begin_batch(Duration::from_secs(40), Duration::from_secs(preparation), now);
+                } else if second % cycle == 0 {
+                    backlog.end_batch(now);
+                }
+                assert!(
+                    second < 2 * cycle - storing || backlog.exists(now),
+                    "{second} s, cycle of {cycle} s"
+                );
+            }
+            assert!(!backlog.exists(Monotonic((5 * cycle + 71) * 1_000)));
+        }
     }
 }

@@ -28,6 +28,9 @@ const GROUP_COMMIT_DELAY: Duration = Duration::from_millis(2);
 /// Messages that are processed before other tasks get a turn.
 const SLICE: usize = 64;
 
+/// A preview that is this far behind must skip ahead.
+const MAX_PREVIEW_LAG: Duration = Duration::from_secs(5);
+
 /// One device's samples that are waiting to be stored.
 struct Unsaved {
     feed: Feed,
@@ -58,7 +61,9 @@ impl MqttService<'_> {
             let MqttMonitors { sessions, backlog, .. } = &mut *self.hospital();
             let delays = opened.iter().filter_map(|one| sessions.get_mut(&one.bed.device)?.queue_delay(one));
             let delay = median(delays).unwrap_or_default();
-            backlog.begin_batch(delay, self.ward.now().mono);
+            let now = self.ward.now();
+            let preparation = opened.first().map_or(Duration::ZERO, |first| now.wall.since(first.arrived));
+            backlog.begin_batch(delay, preparation, now.mono);
             delay
         };
         let ingested = self.ingest_batch(opened, source).await;
@@ -133,15 +138,31 @@ impl MqttService<'_> {
     }
 
     /// Displays and evaluates new messages that are still behind a backlog at the broker. They are stored and counted
-    /// later, when they arrive in order.
-    pub async fn preview_messages(self, messages: &[Message<'_>], source: &Source) {
+    /// later, when they arrive in order. `connected` is when their connection opened. Returns false if that connection has
+    /// fallen behind too, and must be replaced to get current readings.
+    pub async fn preview_messages(
+        self,
+        messages: &[Message<'_>],
+        source: &Source,
+        connected: UnixMillis,
+    ) -> bool {
         for slice in messages.chunks(SLICE) {
-            self.preview_slice(slice, source).await;
+            let lag = self.preview_slice(slice, source, connected).await;
+            if lag.min(self.ward.now().wall.since(connected)) >= MAX_PREVIEW_LAG {
+                return false;
+            }
             yield_now().await;
         }
+        true
     }
 
-    async fn preview_slice(self, messages: &[Message<'_>], source: &Source) {
+    /// Returns the readings' median lag.
+    async fn preview_slice(
+        self,
+        messages: &[Message<'_>],
+        source: &Source,
+        connected: UnixMillis,
+    ) -> Duration {
         let open = |message: &Message<'_>| {
             let (bed, hospital) = (Bed::of(message.topic)?, self.hospital());
             hospital
@@ -150,10 +171,17 @@ impl MqttService<'_> {
         };
         let opened: Vec<ValidatedReading> = messages.iter().filter_map(open).collect();
         self.open_sessions(&opened, source).await.ok();
+        let mut lags = Vec::new();
         for opened in &opened {
             let hospital = &mut *self.hospital();
             let Ok((device, session)) = self.session_for(hospital, opened) else { continue };
-            session.base_transit_ms = opened.transit_ms();
+            // A device's first reading counts as prompt, so that every device gets a turn on each connection.
+            lags.push(if session.previewed.is_none_or(|(_, arrived)| arrived < connected) {
+                session.base_transit_ms = opened.transit_ms();
+                Duration::ZERO
+            } else {
+                session.queue_delay(opened).unwrap_or_default() + self.ward.now().wall.since(opened.arrived)
+            });
             let time = opened.vitals.time.unwrap_or(opened.arrived);
             let was_set_right = |last| last > opened.arrived && opened.dated().is_some();
             if session.previewed.is_none_or(|(last, _)| time > last || was_set_right(last)) {
@@ -162,6 +190,7 @@ impl MqttService<'_> {
                 session.feed.preview(report);
             }
         }
+        median(lags.into_iter()).unwrap_or_default()
     }
 
     fn open_and_count(self, message: &Message<'_>) -> Option<ValidatedReading> {

@@ -57,33 +57,37 @@ fn calls_about_backlog(ward: &Ward) -> bool {
 
 #[tokio::test]
 async fn lasting_backlog_calls_staff_whatever_the_devices_clock_says() {
-    for (clock_error, delay, has_preview) in [
-        (0, 15, true),
-        (0, 15, false),
-        (100, 15, true),
-        (-100, 15, true),
-        (-100, 0, true),
-        (-100, 0, false),
-        (0, 5, true),
+    for (clock_error, delay, preview_lag) in [
+        (0, 15, Some(0)),
+        (0, 15, Some(10)),
+        (0, 15, None),
+        (100, 15, Some(0)),
+        (-100, 15, Some(0)),
+        (-100, 15, Some(10)),
+        (-100, 0, Some(0)),
+        (-100, 0, None),
+        (0, 5, Some(0)),
     ] {
         let (clinic, bed) = (fixtures::Clinic::new().await, Bed::new("h", "w", "a").unwrap());
         let (ward, names) = (&clinic.ward, [bed.device.to_string()]);
         let keys = ward.mqtt().change_keys(&names, KeyChange::Provision, &fixtures::by()).await.unwrap();
-        let mut calls = Vec::new();
+        let (mut calls, connected) = (Vec::new(), ward.now().wall);
         for second in 0..70 {
             clinic.wait_without_disk(1);
             let (topic, arrived) = (bed.topic(), ward.now().wall);
-            let [live, queued] =
-                [0, if second < 50 { i64::from(second).min(delay) } else { 0 }].map(|delay: i64| {
-                    let time =
-                        Some(UnixMillis(arrived.0.saturating_add_signed((clock_error - delay) * 1_000)));
-                    let vitals = Vitals { values: [Some(70.0); 11], time, ..Vitals::default() };
-                    let content = Content::Sealed(Sealed::new(&vitals, &keys[&bed.device].key, [second; 16]));
-                    Envelope { content, sent: None }.write(&bed, Duration::ZERO)
-                });
+            let delays = [preview_lag.unwrap_or(0), delay]
+                .map(|most| if (1..50).contains(&second) { i64::from(second - 1).min(most) } else { 0 });
+            let [live, queued] = delays.map(|delay| {
+                let time = Some(UnixMillis(arrived.0.saturating_add_signed((clock_error - delay) * 1_000)));
+                let vitals = Vitals { values: [Some(70.0); 11], time, ..Vitals::default() };
+                let content = Content::Sealed(Sealed::new(&vitals, &keys[&bed.device].key, [second; 16]));
+                Envelope { content, sent: None }.write(&bed, Duration::ZERO)
+            });
             let message = |payload| [Message { topic: topic.as_bytes(), payload, is_repeat: false, arrived }];
-            if has_preview {
-                ward.mqtt().preview_messages(&message(live.as_bytes()), &source()).await;
+            if preview_lag.is_some() {
+                let is_current =
+                    ward.mqtt().preview_messages(&message(live.as_bytes()), &source(), connected).await;
+                assert_eq!(is_current, delays[0] < 5, "a lagging preview skips ahead");
             }
             if second == 35 && (clock_error, delay) == (0, 15) {
                 let status = ward.mqtt().hospital_status(ward.now().mono).unwrap();
