@@ -341,6 +341,7 @@ impl InputService<'_> {
         let ((queue, inbox), end) = (mpsc::channel(OUTBOUND_CAPACITY), Arc::new(SetOnce::new()));
         let session = SessionId::from_bytes(random_bytes());
         let handle = SessionHandle {
+            patient: enrolled.patient.clone(),
             session,
             since: now.wall,
             order: (enrolled.paired_at, now.mono),

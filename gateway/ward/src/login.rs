@@ -327,6 +327,7 @@ impl SessionService<'_> {
         let (queue, inbox) = mpsc::channel(OUTBOUND_CAPACITY);
         let end = Arc::new(SetOnce::new());
         let handle = SessionHandle {
+            patient: patient.clone(),
             session: session.id(),
             since: now.wall,
             source: arrival.source,

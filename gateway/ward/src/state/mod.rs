@@ -124,7 +124,12 @@ impl State {
         now: Now,
     ) {
         // A connection learns of its revocation later, and may pass on another person's sample in the meantime.
-        if self.devices.was_taken_from(patient, device) && !self.sessions.is_connected(device) {
+        if self.devices.was_taken_from(patient, device)
+            && self
+                .sessions
+                .get(&ClientId::Wearable(device))
+                .is_none_or(|session| session.patient != *patient)
+        {
             return;
         }
         self.devices.entry(device, now.mono).upload(samples, is_live, now.mono);

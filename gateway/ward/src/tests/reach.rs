@@ -23,6 +23,7 @@ struct Computer {
 async fn enter(ward: &Ward, id: &str, session: u8, takes_probes: bool, now: Monotonic) -> Computer {
     let (queue, inbox) = mpsc::channel(64);
     let handle = SessionHandle {
+        patient: id.parse().unwrap(),
         session: SessionId::from_bytes([session; 16]),
         since: UnixMillis(0),
         order: (UnixMillis(0), now),

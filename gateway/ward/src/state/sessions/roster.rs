@@ -70,6 +70,8 @@ pub enum CloseReason {
 /// The ward's handle to an open session.
 #[derive(Debug)]
 pub(crate) struct SessionHandle {
+    /// The client's patient when the session began.
+    pub(crate) patient: PatientId,
     pub(crate) session: SessionId,
     pub(crate) since: UnixMillis,
     /// The client's pairing time and the connection's accept time. Of two competing sessions, the later one wins.

@@ -51,6 +51,7 @@ fn handle(
     end: Arc<SetOnce<CloseReason>>,
 ) -> SessionHandle {
     SessionHandle {
+        patient: "P001".parse().unwrap(),
         session,
         since: UnixMillis(0),
         order: (UnixMillis(0), NOW),
