@@ -11,7 +11,7 @@ use std::{
 };
 
 use alarms::{Condition, Finding, Priority};
-use crypto::Secret;
+use crypto::{Secret, identity::SigningKey};
 use gateway_model::{
     actor::{Actor, Role},
     pin::Hash,
@@ -112,17 +112,23 @@ pub(crate) async fn pair_for(ward: &Ward, code: &str, patient: &str) -> ClientId
 }
 
 pub(crate) async fn pair_as(ward: &Ward, code: &str, patient: &str, id: ClientId) -> ClientIdentity {
-    let login = LoginKey::generate(ClientKind::Wearable, &mut system_rng()).unwrap();
-    let pinned = PinnedClient { id: id.clone(), login: login.verifying_key(), receipts: None };
+    let kind = id.kind();
+    let login = LoginKey::generate(kind, &mut system_rng()).unwrap();
+    let receipts = (kind == ClientKind::Patient).then(|| SigningKey::generate(&mut system_rng()));
+    let pinned = PinnedClient {
+        id: id.clone(),
+        login: login.verifying_key(),
+        receipts: receipts.as_ref().map(SigningKey::verifying_key),
+    };
     let now = ward.now().wall;
     let patient = patient.parse().unwrap();
-    let offer = Offer { patient, created: now, expires: now + OFFER_LIFETIME, ..offer(code) };
+    let offer = Offer { kind, patient, created: now, expires: now + OFFER_LIFETIME, ..offer(code) };
     let pending = ward.store.write(move |ledger| {
         ledger.create_offer(&offer)?;
         ledger.enrol_pending(&pinned, None, offer.code.selector, now)
     });
     pending.await.unwrap();
-    ClientIdentity { id, login, receipts: None }
+    ClientIdentity { id, login, receipts }
 }
 
 /// Returns the details of a test connection accepted at monotonic time `connected`.
@@ -148,10 +154,16 @@ pub(crate) async fn verified_login(ward: &Ward, client: ClientIdentity) -> Estab
         reader.next_frame().unwrap().unwrap().body
     };
     let (now, rng) = (ward.now(), &mut system_rng());
-    let pinned = ward.identity().pinned(ClientKind::Wearable);
-    let terms = ClientOptions::of(ClientKind::Wearable, Channel::Plain, ClockFlag::None);
+    let kind = client.id.kind();
+    let (channel, clock) = if kind == ClientKind::Patient {
+        (Channel::Tls { exporter: [1; 32] }, ClockFlag::Synced)
+    } else {
+        (Channel::Plain, ClockFlag::None)
+    };
+    let pinned = ward.identity().pinned(kind);
+    let terms = ClientOptions::of(kind, channel, clock);
     let (waiting, hello) = AwaitReply::start(Arc::new(client), pinned, terms, now, rng).unwrap();
-    let login = Login::parse(hello, ClientKind::Wearable, Channel::Plain).unwrap();
+    let login = Login::parse(hello, kind, channel).unwrap();
     let (expected, reply) = login.answer(ward.identity(), now, rng).unwrap();
     let (_, proof) = waiting.handle_reply(&body(&reply), rng).unwrap();
     let claimed = expected.open(proof).unwrap();

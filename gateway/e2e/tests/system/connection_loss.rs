@@ -9,24 +9,6 @@ use crate::support::{Program, Proxy, Ward, ward::wait_for_group_key};
 /// The documented limit for detecting a lost peer.
 const DETECTION_LIMIT: Duration = Duration::from_secs(10);
 
-/// The ways in which a peer can be lost.
-#[derive(Debug, Clone, Copy)]
-enum Loss {
-    Killed,
-    Stopped,
-    Cut,
-}
-
-impl Loss {
-    fn inject(self, program: &Program, wire: &Proxy) {
-        match self {
-            Self::Killed => program.signal("KILL"),
-            Self::Stopped => program.signal("STOP"),
-            Self::Cut => wire.cut(),
-        }
-    }
-}
-
 /// A patient client and a wearable, each connected to the gateway through its own proxy.
 struct Home {
     ward: Ward,
@@ -54,11 +36,7 @@ impl Home {
 }
 
 /// Asserts that the patient client and the wearable both detect the loss of the gateway.
-fn assert_clients_detect(loss: Loss) {
-    let home = Home::open();
-    for (_, wire) in &home.clients {
-        loss.inject(home.ward.gateway(), wire);
-    }
+fn assert_clients_detect(home: &Home) {
     thread::scope(|scope| {
         for (client, _) in &home.clients {
             scope.spawn(|| client.wait_within(DETECTION_LIMIT, &json!({"event": "disconnected"})));
@@ -66,63 +44,51 @@ fn assert_clients_detect(loss: Loss) {
     });
 }
 
-/// Asserts that losing the patient client and the wearable raises an alarm for each.
-fn assert_gateway_detects(loss: Loss) {
-    let home = Home::open();
-    for (client, wire) in &home.clients {
-        loss.inject(client, wire);
-    }
-    // The alarm for an offline patient client has a 30 s grace period.
-    for (condition, within) in
-        [("no_data", DETECTION_LIMIT), ("computer_lost", DETECTION_LIMIT + Duration::from_secs(30))]
-    {
-        let alarm = json!({"event": "alarm", "patient": "P001", "condition": condition, "priority": "low", "step": "began"});
-        home.ward.gateway().wait_within(within, &alarm);
+/// Asserts that the gateway detects the loss of both clients. The ward's tests cover the patient client's later alarm.
+fn assert_gateway_detects(home: &Home) {
+    for event in [
+        json!({"event": "alarm", "patient": "P001", "condition": "no_data", "priority": "low", "step": "began"}),
+        json!({"event": "disconnected", "client": "P001", "on_purpose": false}),
+    ] {
+        home.ward.gateway().wait_within(DETECTION_LIMIT, &event);
     }
     let alarms = home.ward.cli_json(&["alarms"]);
-    let texts: Vec<&str> =
-        alarms.as_array().unwrap().iter().map(|alarm| alarm["text"].as_str().unwrap()).collect();
-    assert!(texts.contains(&"no data") && texts.contains(&"app offline"), "{alarms}");
+    assert!(alarms.as_array().unwrap().iter().any(|alarm| alarm["text"] == "no data"), "{alarms}");
 }
 
 #[test]
-fn gateway_detects_killed_clients() {
-    assert_gateway_detects(Loss::Killed);
-}
-
-#[test]
-fn gateway_detects_frozen_clients() {
-    assert_gateway_detects(Loss::Stopped);
-}
-
-#[test]
-fn gateway_detects_cut_links() {
-    assert_gateway_detects(Loss::Cut);
-}
-
-#[test]
-fn no_data_alarm_becomes_urgent_after_the_configured_time() {
+fn killed_clients_raise_an_alarm_that_becomes_urgent_after_the_configured_time() {
     let home = Home::open();
     home.ward.cli_json(&["alarm", "times", "--no-data", "8s"]);
-    let (wearable, wire) = &home.clients[1];
-    Loss::Killed.inject(wearable, wire);
-    let no_data = |step| json!({"event": "alarm", "condition": "no_data", "step": step});
-    assert_eq!(home.ward.gateway().wait(&no_data("began"))["priority"], "low");
-    assert_eq!(home.ward.gateway().wait(&no_data("worse"))["priority"], "high");
+    home.clients.iter().for_each(|(client, _)| client.signal("KILL"));
+    assert_gateway_detects(&home);
+    let worse = json!({"event": "alarm", "condition": "no_data", "step": "worse"});
+    assert_eq!(home.ward.gateway().wait(&worse)["priority"], "high");
     home.ward.gateway().wait(&json!({"event": "alarm", "condition": "no_data", "with": "everybody"}));
 }
 
 #[test]
-fn clients_detect_a_killed_gateway() {
-    assert_clients_detect(Loss::Killed);
+fn gateway_detects_frozen_clients() {
+    let home = Home::open();
+    home.clients.iter().for_each(|(client, _)| client.signal("STOP"));
+    assert_gateway_detects(&home);
 }
 
 #[test]
-fn clients_detect_a_frozen_gateway() {
-    assert_clients_detect(Loss::Stopped);
+fn both_ends_detect_a_cut_link() {
+    let home = Home::open();
+    home.clients.iter().for_each(|(_, wire)| wire.cut());
+    thread::scope(|scope| {
+        scope.spawn(|| assert_clients_detect(&home));
+        assert_gateway_detects(&home);
+    });
 }
 
 #[test]
-fn clients_detect_a_cut_link() {
-    assert_clients_detect(Loss::Cut);
+fn clients_detect_a_killed_or_frozen_gateway() {
+    for signal in ["KILL", "STOP"] {
+        let home = Home::open();
+        home.ward.gateway().signal(signal);
+        assert_clients_detect(&home);
+    }
 }

@@ -1,6 +1,7 @@
 //! The alarm guarantees of `docs/concepts/guarantees.md`, on a real ward and store in simulated time. The tests read alarms as JSON and state
 //! their own thresholds, so they share no code with the rules.
 
+mod connections;
 mod consciousness;
 mod home;
 mod phones;
