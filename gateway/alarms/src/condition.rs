@@ -204,7 +204,7 @@ impl Condition {
 
     /// Whether a higher value is worse.
     pub(crate) const fn worsens_upwards(self) -> bool {
-        matches!(self, Self::TooHigh(_) | Self::Score | Self::WeightGain)
+        matches!(self, Self::TooHigh(_) | Self::Score | Self::Consciousness | Self::WeightGain)
             || matches!(self, Self::Rhythm(kind) if kind.is_fast())
     }
 

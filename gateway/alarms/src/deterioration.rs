@@ -5,7 +5,7 @@ use std::time::Duration;
 use protocol::time::Monotonic;
 use serde::{Deserialize, Serialize};
 
-use super::{Alarm, Condition, Level, Side, Sign, dwell::Timer};
+use super::{Alarm, Condition, Level, Priority, Side, Sign, dwell::Timer};
 
 /// An improvement that lasts this long becomes the new baseline, so that a relapse counts as deterioration.
 const IMPROVED: Duration = Duration::from_secs(30);
@@ -61,6 +61,14 @@ impl Alarm {
             Some(Sign::Systolic | Sign::Diastolic | Sign::MeanPressure) => (10, 20),
             Some(Sign::Temperature) => (1, 1),
             Some(Sign::EndTidalCo2) => (8, 10),
+            None if self.condition == Condition::Consciousness => (1, 1),
+            // A score of 5 is a higher risk than 4, which the priority does not show if 4 already called staff.
+            None if self.condition == Condition::Score
+                && self.priority == Priority::Medium
+                && reference == Level::whole(4) =>
+            {
+                (1, 1)
+            }
             // Battery charge worsens by falling, NEWS2 by rising.
             None => (10, 2),
         };
@@ -68,9 +76,10 @@ impl Alarm {
     }
 
     /// Whether the current value is markedly worse than the baseline. With `is_confirmed`, the change counts without a
-    /// delay.
+    /// delay, as does a level of consciousness, which only staff record.
     pub(crate) fn has_deteriorated(&mut self, is_confirmed: bool, now: Monotonic) -> bool {
         let Some((mut baseline, value)) = self.baseline.zip(self.value) else { return false };
+        let is_confirmed = is_confirmed || self.condition == Condition::Consciousness;
         let is_worse =
             self.is_markedly_worse(value, baseline.value) || baseline.is_low != (self.side() == Side::Low);
         let delay = Duration::from_secs(if self.condition == Condition::Score { 60 } else { 5 });

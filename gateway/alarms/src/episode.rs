@@ -51,16 +51,6 @@ impl Alarms {
         }
     }
 
-    /// Calls staff again for an accepted alarm that has no value, when its condition worsens without a change of priority.
-    pub fn worsen(&mut self, patient: &PatientId, condition: Condition, priority: Priority, now: Now) {
-        let alarm = self.active.get_mut(&Key::live(Some(patient), condition));
-        if let Some(alarm) = alarm.filter(|alarm| alarm.was_accepted() && priority <= alarm.priority) {
-            alarm.call.renew(now);
-            self.changes.push(alarm.change(Some(Step::Worse {}), now));
-            self.break_silence(priority);
-        }
-    }
-
     /// Lets the next finding of this condition skip the alarm delay, because it comes from a staff member's entry.
     pub fn expect(&mut self, patient: &PatientId, condition: Condition, _now: Now) {
         self.confirmed.insert(Key::live(Some(patient), condition));
@@ -81,6 +71,13 @@ impl Alarms {
             self.interrupt(&Key::live(Some(patient), condition), Latch::Correction, now);
         }
         self.expect(patient, condition, now);
+    }
+
+    /// Forgets an ongoing alarm's worst value if it was entered in error. The next finding replaces it.
+    pub fn withdraw_value(&mut self, patient: &PatientId, condition: Condition, value: Option<Level>) {
+        if let Some(alarm) = self.active.get_mut(&Key::live(Some(patient), condition)) {
+            alarm.worst.take_if(|worst| alarm.gone.is_none() && Some(*worst) == value);
+        }
     }
 
     /// Handles a condition that can no longer be measured: closes its alarm only if a staff member has accepted it.

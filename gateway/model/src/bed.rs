@@ -207,6 +207,9 @@ impl BedLabel {
             Condition::Rhythm(Arrhythmia::VentricularTachycardia) if alarm.is_ongoing() => "VT".into(),
             Condition::Observed(sign) => format!("{} {}", sign.label(), alarm.value.unwrap_or_default()),
             Condition::Score => format!("NEWS2 {}", alarm.value.unwrap_or_default()),
+            Condition::Consciousness => {
+                alarm.course.figures.clone().unwrap_or_else(|| alarm.condition.said())
+            }
             Condition::Help => "HELP".into(),
             condition => condition.said(),
         };

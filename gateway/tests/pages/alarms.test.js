@@ -152,6 +152,8 @@ test("translated alarm texts claim no unobserved recovery", async () => {
     [{ ...heart, condition: "ventricular_tachycardia", value: 180 }, "Kammertachykardie 180 /min"],
     [{ ...heart, condition: "ventricular_fibrillation", advice: "ended" }, "KAMMERFLIMMERN beendet: nach dem Patienten sehen"],
     [{ ...heart, condition: "computer_lost" }, "App offline"],
+    [{ ...heart, condition: "consciousness", figures: "ACVPU V" }, "Vigilanzminderung (ACVPU V)"],
+    [{ ...heart, condition: "news2", priority: "medium", risk: "low_medium", value: 3, worst: 3 }, "NEWS2 3: dringend ärztlich beurteilen lassen"],
   ]) assert.equal(await page.evaluate(async (one) => (await import("/files/bed.js")).said(one), alarm), text);
 });
 

@@ -159,7 +159,7 @@ const RISKS = ["low_medium", "medium", "high"];
 function scored({ value: points = 0, risk = "", priority, worst = 0, better }) {
   if (better) return t("score.was", { points, worst, advice: t("score.better") });
   const above = RISKS.indexOf(risk) - ["low", "medium", "high"].indexOf(priority);
-  return t(above > 0 ? "score.rising" : above < 0 ? "score.was" : "score.is", { points, worst, advice: t(`risk.${risk}`) });
+  return t(above > 0 ? "score.rising" : above < 0 && Number(worst) > Number(points) ? "score.was" : "score.is", { points, worst, advice: t(`risk.${risk}`) });
 }
 
 /** An alarm's translated condition and values. Numbers and limits are the same in all languages. @param {Alarm} alarm */

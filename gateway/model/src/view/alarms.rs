@@ -18,7 +18,7 @@ use crate::{
     actor::Role,
     event::rfc3339,
     messages::Language,
-    news2::{Risk, Total},
+    news2::{Consciousness, Risk, Total},
     person::{Details, Person},
     text::{duration, prefixed},
     time,
@@ -115,7 +115,7 @@ pub struct AlarmCourse {
     /// How long a single late episode lasted, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lasted_ms: Option<u64>,
-    /// The value against its limit, the score, or the names of a monitor's own alarms: `HR 28 < 50`. It is the same in all languages.
+    /// The value against its limit, the score, the ACVPU level, or the names of a monitor's own alarms: `HR 28 < 50`. It is the same in all languages.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub figures: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -170,6 +170,7 @@ impl AlarmCourse {
             lasted_ms: lasted.filter(|lasted| is_late_episode && *lasted >= 1_000),
             figures: match alarm.condition {
                 Condition::DeviceAlarm => Some(alarm.relayed_names()),
+                Condition::Consciousness => Some(acvpu(alarm)),
                 _ => has_figures.then(|| what(alarm, None, None)),
             },
             advice: None,
@@ -359,6 +360,7 @@ impl AlarmView {
         };
         let phone =
             details.filter(|_| call.is_some()).filter(is_far).and_then(|details| details.phone.clone());
+        let number = |value: Level| (alarm.condition != Condition::Consciousness).then(|| value.to_f64());
         let mut view = Self {
             phone,
             alarm: alarm.number,
@@ -376,9 +378,9 @@ impl AlarmView {
             what,
             origin: None,
             sign: alarm.condition.sign().map(|sign| sign.label().to_owned()),
-            value: alarm.better.map(|(_, now)| now).or(alarm.value).map(Level::to_f64),
+            value: alarm.better.map(|(_, now)| now).or(alarm.value).and_then(number),
             risk: (alarm.condition == Condition::Score).then(|| Total::of_alarm(alarm.value).risk()),
-            worst: alarm.worst.map(Level::to_f64),
+            worst: alarm.worst.and_then(number),
             better: alarm.better.is_some(),
             ended: None,
             course,
@@ -487,6 +489,13 @@ fn format_level(value: Option<Level>, alarm: &Alarm) -> String {
     value.map_or_else(|| "--".into(), |value| value.said(alarm.limit))
 }
 
+/// The current level of consciousness, or the worst one once the condition has ended.
+fn acvpu(alarm: &Alarm) -> String {
+    let value = if alarm.gone.is_some() { alarm.worst } else { alarm.value };
+    let level = Consciousness::ALL.iter().find(|(level, ..)| Some(Level::of(level.number().into())) == value);
+    format!("ACVPU {}", level.map_or('?', |(_, letter, _)| *letter))
+}
+
 fn what(alarm: &Alarm, device: Option<&str>, without: Option<NoVitalsReason>) -> String {
     let is_over = alarm.state() == State::Latched && alarm.latch.is_none();
     let value = format_level(alarm.worst.filter(|_| is_over).or(alarm.value), alarm);
@@ -505,6 +514,7 @@ fn what(alarm: &Alarm, device: Option<&str>, without: Option<NoVitalsReason>) ->
             _ => "no data".into(),
         },
         Condition::DeviceAlarm => format!("{}: {}", alarm.condition.said(), alarm.relayed_names()),
+        Condition::Consciousness => format!("{} ({})", alarm.condition.said(), acvpu(alarm)),
         Condition::WeightGain => format!("weight gain {} kg", alarm.value.map_or(0.0, Level::to_f64)),
         Condition::Battery => format!("{prefix}battery {value} %"),
         Condition::UnreadEmergency => format!("emergency broadcast not read by {value}: telephone them"),
@@ -558,8 +568,10 @@ fn score(alarm: &Alarm, value: &str) -> String {
         Priority::High => Risk::High,
     };
     match risk.cmp(&marked) {
-        Ordering::Equal => format!("NEWS2 {value}: {}", risk.short()),
-        Ordering::Less => format!("NEWS2 {value}, was {worst}: {}", risk.short()),
+        Ordering::Less if alarm.worst > alarm.value => {
+            format!("NEWS2 {value}, was {worst}: {}", risk.short())
+        }
+        Ordering::Less | Ordering::Equal => format!("NEWS2 {value}: {}", risk.short()),
         Ordering::Greater => format!("NEWS2 {value}, rising: {}", risk.short()),
     }
 }

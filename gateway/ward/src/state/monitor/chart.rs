@@ -60,8 +60,6 @@ pub(crate) struct Chart {
     pub(crate) floor: Total,
     /// The device readings that a wrong-patient mark removed. Withdrawing the mark restores them.
     pub(super) disowned: BTreeMap<Part, ChartValue>,
-    /// The ACVPU level at the last evaluation.
-    pub(super) evaluated_consciousness: Option<i16>,
     /// The last NEWS2 score of each hour.
     pub(crate) hours: VecDeque<(u64, u8)>,
 }

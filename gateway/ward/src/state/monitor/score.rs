@@ -59,7 +59,8 @@ impl Monitor {
             }
             let assessed = self.assess(cx, patient, now);
             let value = Level::of(assessed.shown.points.into());
-            score = priority(assessed.shown)
+            score = self
+                .score_priority(cx, patient, assessed.shown, &measured)
                 .map(|priority| Finding { value: Some(value), ..Finding::of(priority) });
             if score.is_none() {
                 self.alarms.improve(patient, Condition::Score, value, now);
@@ -69,13 +70,6 @@ impl Monitor {
         self.alarms.find(Some(patient), Condition::Score, score, now);
         self.alarms.find(Some(patient), Condition::ObservationDue, due, now);
 
-        if let Some(chart) = self.charts.get_mut(patient)
-            && let Some(level) = chart.consciousness()
-            && chart.evaluated_consciousness.replace(level).is_some_and(|before| level > before)
-            && let Some(found) = reduced_consciousness(level)
-        {
-            self.alarms.worsen(patient, Condition::Consciousness, found.priority, now);
-        }
         for condition in [Condition::Consciousness].into_iter().chain(Sign::ALL.map(Condition::Observed)) {
             let found = self.abnormal(cx, patient, condition, now);
             self.alarms.find(Some(patient), condition, found, now);
@@ -92,10 +86,60 @@ impl Monitor {
     ) {
         let Some(chart) = self.charts.get(heard.patient) else { return };
         let signs = scored_signs(|known| find_quantity(heard.sample, &known), None);
-        let score = chart.score_at(signs, cx.directory.scale(heard.patient), taken);
-        let priority = priority(score).filter(|_| !cx.directory.is_child(heard.patient, now));
+        let score_of = |signs| chart.score_at(signs, cx.directory.scale(heard.patient), taken);
+        // A cuff pressure from earlier in the same backlog is not charted yet.
+        let cuff = self
+            .recent_spot(heard.patient, Sign::Systolic, taken)
+            .filter(|(spot, _)| spot.taken <= taken && !spot.is_outscored);
+        let with_cuff =
+            cuff.map(|(_, cuff)| scored_signs(|known| find_quantity(heard.sample, &known), Some(cuff)));
+        let signs = with_cuff.filter(|with_cuff| score_of(*with_cuff) >= score_of(signs)).unwrap_or(signs);
+        let score = score_of(signs);
+        let priority = self
+            .score_priority(cx, heard.patient, score, &signs)
+            .filter(|_| !cx.directory.is_child(heard.patient, now));
         if let Some(watch) = self.watches.get_mut(heard.patient) {
             self.alarms.evaluate_score(watch, heard, Level::of(score.points.into()), priority, now);
+        }
+    }
+
+    /// Like [`priority`], but calls staff if a device reading scores 3 within the default limits. It needs an urgent
+    /// review, and no limit alarm reports it. A clinician who widens that limit has accepted such readings.
+    fn score_priority(
+        &self,
+        cx: Context<'_>,
+        patient: &PatientId,
+        score: Total,
+        measured: &Signs,
+    ) -> Option<Priority> {
+        let is_open = |condition| self.alarms.get(Some(patient), condition).is_some();
+        let is_unreported = |part, sign| {
+            let (limits, value) = (&cx.directory.get(patient)?.limits, Level::of(measured.get(part)?.into()));
+            let (own, default) = (limits.rule(sign)?.range, Limits::default().rule(sign)?.range);
+            let is_covered = if sign == Sign::Respiration {
+                own.high? > default.high? || value < default.low? || is_open(Condition::TooHigh(sign))
+            } else {
+                own.low < default.low
+                    || default.high.is_some_and(|high| value > high)
+                    || is_open(Condition::TooLow(sign))
+                    || sign == Sign::Systolic && is_open(Condition::TooLow(Sign::MeanPressure))
+            };
+            let points = measured.score(cx.directory.scale(patient)).points(part)?;
+            Some(points == 3 && !is_covered && beyond(limits, sign, value).is_none())
+        };
+        // A pulse that scores 3 is always outside the default limits.
+        let parts = [
+            (Part::Respiration, Sign::Respiration),
+            (Part::SpO2, Sign::SpO2),
+            (Part::Systolic, Sign::Systolic),
+        ];
+        match priority(score) {
+            Some(Priority::Low)
+                if parts.iter().any(|(part, sign)| is_unreported(*part, *sign) == Some(true)) =>
+            {
+                Some(Priority::Medium)
+            }
+            other => other,
         }
     }
 
@@ -299,8 +343,15 @@ impl Monitor {
         }
         if let Some(found) = chart.consciousness().and_then(reduced_consciousness) {
             self.alarms.correct(patient, Condition::Consciousness, *at, Some(found.priority), now);
+            let withdrawn = observation.consciousness.map(|level| Level::of(level.number().into()));
+            self.alarms.withdraw_value(patient, Condition::Consciousness, withdrawn);
         }
-        let rightly = priority(self.assess(cx, patient, now).shown);
+        let rightly = self.score_priority(
+            cx,
+            patient,
+            self.assess(cx, patient, now).shown,
+            &self.measured(cx, patient, now),
+        );
         self.alarms.correct(patient, Condition::Score, *at, rightly, now);
         // If this was the only observation, remove the chart, unless device readings alone warrant a NEWS2 alarm.
         if was_only && rightly.is_none() {
@@ -396,18 +447,16 @@ impl Monitor {
             .consciousness
             .and_then(|level| reduced_consciousness(level.number()))
             .map(|found| (Condition::Consciousness, found));
-        if let Some((condition, found)) = drowsy
-            && observation.consciousness.map(Consciousness::number)
-                > self.charts.get(patient).and_then(Chart::consciousness)
-        {
-            self.alarms.worsen(patient, condition, found.priority, now);
-        }
         let is_unreported = |(condition, found): &(Condition, Finding)| {
             found.priority > Priority::Low
-                && self
-                    .alarms
-                    .get(Some(patient), *condition)
-                    .is_none_or(|alarm| alarm.priority < found.priority)
+                && self.alarms.get(Some(patient), *condition).is_none_or(|alarm| {
+                    alarm.priority < found.priority
+                        || match condition {
+                            Condition::Consciousness => alarm.value < found.value,
+                            Condition::Score => Total::of_alarm(alarm.value).risk() < score.risk(),
+                            _ => false,
+                        }
+                })
         };
         if let Some((condition, found)) =
             signs.chain(drowsy).chain(scored).filter(is_unreported).max_by_key(|(_, found)| found.priority)
@@ -465,7 +514,8 @@ fn beyond(limits: &Limits, sign: Sign, value: Level) -> Option<Finding> {
 /// Reduced consciousness needs its own alarm: NEWS2 gives a confused or unresponsive adult only 3 points, and a child none.
 fn reduced_consciousness(level: i16) -> Option<Finding> {
     let priority = if level >= Consciousness::Pain.number() { Priority::High } else { Priority::Medium };
-    (level >= Consciousness::Confusion.number()).then(|| Finding::of(priority))
+    (level >= Consciousness::Confusion.number())
+        .then(|| Finding { value: Some(Level::of(level.into())), ..Finding::of(priority) })
 }
 
 /// The signs that NEWS2 takes from measured quantities and from a cuff's systolic pressure.

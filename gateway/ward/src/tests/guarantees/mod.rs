@@ -4,6 +4,7 @@
 mod connections;
 mod consciousness;
 mod home;
+mod news2;
 mod phones;
 mod properties;
 mod reconciliation;
