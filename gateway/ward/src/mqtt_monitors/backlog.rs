@@ -7,7 +7,7 @@ use protocol::time::Monotonic;
 
 /// The time in the queue that counts as a backlog.
 const MAX_DELAY: Duration = Duration::from_secs(10);
-/// A pause between batches shows that the queue was empty if it is longer than this and than the last batch.
+/// A pause between batches shows that the queue was empty if it is longer than this and than recent batches.
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 /// The limit on how far a slow batch extends that pause.
 const SLOWEST_BATCH: Duration = Duration::from_secs(60);
@@ -16,7 +16,7 @@ const SLOWEST_BATCH: Duration = Duration::from_secs(60);
 pub(crate) struct Backlog {
     storing: Option<Batch>,
     idle_since: Option<Monotonic>,
-    /// How long the last batch took. A gateway that is short of CPU time also needs longer between batches.
+    /// How long recent batches took. A gateway that is short of CPU time also needs longer between batches.
     pace: Duration,
     /// When the last delayed batch finished. A prompt batch does not clear it, because it may be from another broker.
     last_delayed: Option<Monotonic>,
@@ -43,7 +43,7 @@ impl Backlog {
             self.last_delayed = Some(now);
         }
         if let Some(batch) = self.storing.take() {
-            self.pace = (batch.preparation + now.since(batch.since)).min(SLOWEST_BATCH);
+            self.pace = (batch.preparation + now.since(batch.since)).clamp(self.pace / 2, SLOWEST_BATCH);
         }
         self.idle_since = Some(now);
     }

@@ -1,7 +1,11 @@
 //! Turns MQTT monitor readings into samples, which are scored, displayed and evaluated immediately. Samples are
 //! committed together with their replay markers, so a message redelivered after a crash is stored only once.
 
-use std::{collections::BTreeMap, iter, mem, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    iter, mem,
+    time::Duration,
+};
 
 use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
 use gateway_model::settings::Profile;
@@ -30,6 +34,8 @@ const SLICE: usize = 64;
 
 /// A preview that is this far behind must skip ahead.
 const MAX_PREVIEW_LAG: Duration = Duration::from_secs(5);
+/// Old readings from fewer devices in one slice are no sign of lag: a monitor may be sending its history.
+const MIN_LAGGING_DEVICES: usize = 16;
 
 /// One device's samples that are waiting to be stored.
 struct Unsaved {
@@ -148,7 +154,8 @@ impl MqttService<'_> {
     ) -> bool {
         for slice in messages.chunks(SLICE) {
             let lag = self.preview_slice(slice, source, connected).await;
-            if lag.min(self.ward.now().wall.since(connected)) >= MAX_PREVIEW_LAG {
+            let now = self.ward.now().wall;
+            if now < connected || lag.min(now.since(connected)) >= MAX_PREVIEW_LAG {
                 return false;
             }
             yield_now().await;
@@ -171,12 +178,14 @@ impl MqttService<'_> {
         };
         let opened: Vec<ValidatedReading> = messages.iter().filter_map(open).collect();
         self.open_sessions(&opened, source).await.ok();
+        let devices: BTreeSet<_> = opened.iter().map(|opened| &opened.bed.device).collect();
         let mut lags = Vec::new();
         for opened in &opened {
             let hospital = &mut *self.hospital();
             let Ok((device, session)) = self.session_for(hospital, opened) else { continue };
             // A device's first reading counts as prompt, so that every device gets a turn on each connection.
-            lags.push(if session.previewed.is_none_or(|(_, arrived)| arrived < connected) {
+            let is_first = session.previewed.is_none_or(|(_, arrived)| arrived < connected);
+            lags.push(if is_first || devices.len() < MIN_LAGGING_DEVICES {
                 session.base_transit_ms = opened.transit_ms();
                 Duration::ZERO
             } else {

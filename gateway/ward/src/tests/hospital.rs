@@ -68,32 +68,43 @@ async fn lasting_backlog_calls_staff_whatever_the_devices_clock_says() {
         (-100, 0, None),
         (0, 5, Some(0)),
     ] {
-        let (clinic, bed) = (fixtures::Clinic::new().await, Bed::new("h", "w", "a").unwrap());
-        let (ward, names) = (&clinic.ward, [bed.device.to_string()]);
+        let clinic = fixtures::Clinic::new().await;
+        let beds: [_; 16] = std::array::from_fn(|n| Bed::new("h", "w", &format!("p{n}")).unwrap());
+        let (ward, names) = (&clinic.ward, beds.each_ref().map(|bed| bed.device.to_string()));
         let keys = ward.mqtt().change_keys(&names, KeyChange::Provision, &fixtures::by()).await.unwrap();
         let (mut calls, connected) = (Vec::new(), ward.now().wall);
         for second in 0..70 {
             clinic.wait_without_disk(1);
-            let (topic, arrived) = (bed.topic(), ward.now().wall);
+            let (topics, arrived) = (beds.each_ref().map(Bed::topic), ward.now().wall);
             let delays = [preview_lag.unwrap_or(0), delay]
                 .map(|most| if (1..50).contains(&second) { i64::from(second - 1).min(most) } else { 0 });
             let [live, queued] = delays.map(|delay| {
                 let time = Some(UnixMillis(arrived.0.saturating_add_signed((clock_error - delay) * 1_000)));
                 let vitals = Vitals { values: [Some(70.0); 11], time, ..Vitals::default() };
-                let content = Content::Sealed(Sealed::new(&vitals, &keys[&bed.device].key, [second; 16]));
-                Envelope { content, sent: None }.write(&bed, Duration::ZERO)
+                beds.each_ref().map(|bed| {
+                    let content = Content::Sealed(Sealed::new(&vitals, &keys[&bed.device].key, [second; 16]));
+                    Envelope { content, sent: None }.write(bed, Duration::ZERO)
+                })
             });
-            let message = |payload| [Message { topic: topic.as_bytes(), payload, is_repeat: false, arrived }];
+            let [live, queued] = [&live, &queued].map(|payloads| {
+                Vec::from_iter(topics.iter().zip(payloads).map(|(topic, payload)| Message {
+                    topic: topic.as_bytes(),
+                    payload: payload.as_bytes(),
+                    is_repeat: false,
+                    arrived,
+                }))
+            });
             if preview_lag.is_some() {
-                let is_current =
-                    ward.mqtt().preview_messages(&message(live.as_bytes()), &source(), connected).await;
+                let is_current = ward.mqtt().preview_messages(&live, &source(), connected).await;
                 assert_eq!(is_current, delays[0] < 5, "a lagging preview skips ahead");
+                let is_current = ward.mqtt().preview_messages(&queued[..1], &source(), connected).await;
+                assert!(is_current, "one device's old readings are no lag");
             }
             if second == 35 && (clock_error, delay) == (0, 15) {
                 let status = ward.mqtt().hospital_status(ward.now().mono).unwrap();
-                assert_eq!(status.late.len(), 1, "the preview does not hide the warning");
+                assert_eq!(status.late.len(), beds.len(), "the preview does not hide the warning");
             }
-            ward.mqtt().ingest_messages(&message(queued.as_bytes()), &source()).await.unwrap();
+            ward.mqtt().ingest_messages(&queued, &source()).await.unwrap();
             calls.push(calls_about_backlog(ward));
         }
         assert_eq!([calls[35], calls[45], calls[69]], [false, delay > 10, false], "{clock_error}, {delay}");
