@@ -193,6 +193,9 @@ impl BedLabel {
     pub fn of(alarm: &AlarmView, later: Duration) -> Self {
         let text = match alarm.course.latch.zip(time::parsed(&alarm.since)) {
             None | Some((Latch::Undated, _)) => alarm.text.clone(),
+            // A narrow row cuts off the text's end.
+            Some((Latch::Correction, _)) => format!("withdrawn: {}", alarm.text),
+            Some((Latch::WrongPatient, _)) => format!("WRONG PATIENT: {}", alarm.text),
             Some((_, began)) => format!(
                 "at {} {}",
                 time::moment(began, began + Duration::from_millis(alarm.for_ms)),
@@ -509,6 +512,16 @@ pub fn sort_beds(patients: &mut [PatientView]) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn mistaken_alarm_says_so_first() {
+        for (latch, text) in [(Latch::Correction, "withdrawn: U"), (Latch::WrongPatient, "WRONG PATIENT: U")]
+        {
+            let mut alarm = crate::fixtures::alarm_fixture(Condition::Consciousness, "U");
+            alarm.course.latch = Some(latch);
+            assert_eq!(BedLabel::of(&alarm, Duration::ZERO).text, text);
+        }
+    }
 
     #[test]
     fn skin_temperature_replaces_a_missing_body_temperature() {

@@ -70,16 +70,25 @@ fn has_ended(alarm: &AlarmView) -> bool {
     alarm.state == alarms::State::Latched && alarm.course.latch.is_none_or(|latch| latch == Latch::Late)
 }
 
-/// An ended alarm says so first, because the cell may cut off the text's end.
-fn describe(alarm: &AlarmView, translator: Translator) -> String {
-    let text = translator.alarm(alarm);
-    if has_ended(alarm) { format!("{}: {text}", translator.t("handover.ended")) } else { text }
+/// The key of the label for an alarm that does not describe the patient's current state.
+fn caveat(alarm: &AlarmView) -> Option<&'static str> {
+    match alarm.course.latch {
+        Some(Latch::Correction) => Some("latch.correction"),
+        Some(Latch::WrongPatient) => Some("handover.wrong_patient"),
+        _ => has_ended(alarm).then_some("handover.ended"),
+    }
 }
 
-/// The most urgent alarm that continues, followed by an ended one that is more urgent.
+/// The caveat comes first, because the cell may cut off the text's end.
+fn describe(alarm: &AlarmView, translator: Translator) -> String {
+    caveat(alarm).map(|key| format!("{}: ", translator.t(key))).unwrap_or_default() + &translator.alarm(alarm)
+}
+
+/// The most urgent alarm that continues, followed by an ended or mistaken one that is more urgent.
 fn headline_alarms(alarms: &[AlarmView]) -> Vec<&AlarmView> {
-    let continuing = alarms.iter().rev().filter(|alarm| !has_ended(alarm)).max_by_key(|alarm| urgency(alarm));
-    let ended = alarms.iter().rev().max_by_key(|alarm| urgency(alarm)).filter(|alarm| has_ended(alarm));
+    let is_current = |alarm: &&AlarmView| caveat(alarm).is_none();
+    let continuing = alarms.iter().rev().filter(is_current).max_by_key(|alarm| urgency(alarm));
+    let ended = alarms.iter().rev().max_by_key(|alarm| urgency(alarm)).filter(|alarm| !is_current(alarm));
     continuing.into_iter().chain(ended).collect()
 }
 
@@ -117,16 +126,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ended_alarm_is_marked() {
+    fn ended_or_mistaken_alarm_is_marked() {
         let translator = Translator { language: gateway_model::messages::Language::English };
-        for (state, latch, is_marked) in [
-            (alarms::State::On, None, false),
-            (alarms::State::Latched, None, true),
-            (alarms::State::Latched, Some(Latch::DeviceRemoved), false),
+        for (state, latch, start) in [
+            (alarms::State::On, None, "NO HEARTBEAT"),
+            (alarms::State::Latched, None, "ended: "),
+            (alarms::State::Latched, Some(Latch::DeviceRemoved), "NO HEARTBEAT"),
+            (alarms::State::Latched, Some(Latch::Correction), "observation withdrawn: "),
+            (alarms::State::Latched, Some(Latch::WrongPatient), "WRONG PATIENT: "),
         ] {
             let mut alarm = AlarmView { state, ..alarm_fixture(Condition::NoHeartbeat, "") };
             alarm.course.latch = latch;
-            assert_eq!(describe(&alarm, translator).starts_with("ended: "), is_marked, "{state:?} {latch:?}");
+            assert!(describe(&alarm, translator).starts_with(start), "{state:?} {latch:?}");
         }
     }
 
@@ -142,6 +153,8 @@ mod tests {
             |alarms: &[_]| Vec::from_iter(headline_alarms(alarms).iter().map(|alarm| alarm.condition));
         assert_eq!(shown(&alarms), [Condition::NoHeartbeat]);
         alarms[0].state = alarms::State::Latched;
+        assert_eq!(shown(&alarms), [hypoxia, Condition::NoHeartbeat]);
+        alarms[0].course.latch = Some(Latch::WrongPatient);
         assert_eq!(shown(&alarms), [hypoxia, Condition::NoHeartbeat]);
     }
 
