@@ -78,15 +78,20 @@ async fn compaction_finishes_while_samples_arrive() {
     let ward = ward(folder.path());
     let ClientId::Wearable(device) = DEVICE else { unreachable!() };
     let _session = admitted(&ward, "ABC-DEF-GH2").await;
+    let store = async |seq| {
+        let taken = SampleTime { since_boot_ms: seq, wall: None };
+        let sample =
+            Sample { seq: Seq(seq), boot: BootId(1), taken, simulated: true, quantities: Vec::new() };
+        let batch = VitalsBatch { previous: [0; 32], samples: vec![sample] };
+        let now = ward.now().wall;
+        let append = move |ledger: &WriteTx<'_>| ledger.append_vitals(device, &batch, None, now);
+        ward.store.write(append).await.unwrap();
+    };
+    // Without a sample, compaction could finish before it has anything to write.
+    store(1).await;
     let come = async {
-        for seq in 1.. {
-            let taken = SampleTime { since_boot_ms: seq, wall: None };
-            let sample =
-                Sample { seq: Seq(seq), boot: BootId(1), taken, simulated: true, quantities: Vec::new() };
-            let batch = VitalsBatch { previous: [0; 32], samples: vec![sample] };
-            let now = ward.now().wall;
-            let append = move |ledger: &WriteTx<'_>| ledger.append_vitals(device, &batch, None, now);
-            ward.store.write(append).await.unwrap();
+        for seq in 2.. {
+            store(seq).await;
         }
     };
     let compacted = tokio::select! {
