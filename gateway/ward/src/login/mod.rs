@@ -1,5 +1,8 @@
-//! Client enrolment, login and disconnection. The handshake verifies the client's identity; this module makes the store
+//! Client login. The handshake verifies the client's identity; this module makes the store
 //! and session changes that must precede the reply.
+
+mod disconnection;
+mod enrolment;
 
 use std::{sync::Arc, time::Duration};
 
@@ -9,7 +12,6 @@ use gateway_store::{
     StoreError, WriteTx,
     clients::{BindingState, EnrolledClient},
     keys::Pins,
-    offers::Offer,
     phones::Notifications,
     tokens::TokenRecord,
     wearers::Wearers,
@@ -18,17 +20,14 @@ use host::entropy::random_bytes;
 use protocol::{
     alert::Priority,
     cadence::{Cadence, Settings},
-    client_error::ClientProtocolError,
-    credential::{ClientKind, GatewayIdentity},
+    credential::GatewayIdentity,
     error::Fault,
     handshake::{
         Established,
         resume::{ResumeRecord, TOKEN_LIFETIME, token_hash},
     },
     id::{ClientId, KeyId, PatientId, SessionId},
-    message::DisconnectReason,
     opcode::Opcode,
-    pairing::{code::Selector, responder::Enrolment},
     session::Session,
     time::{Monotonic, UnixMillis},
 };
@@ -38,15 +37,13 @@ use tokio::{
     time::timeout,
 };
 
+pub(crate) use self::disconnection::SessionGuard;
 use crate::{
-    Ward, provisioning,
+    provisioning,
     services::SessionService,
     state::{
         phones::Phone,
-        sessions::{
-            LeavingSession, SessionEnd,
-            roster::{CloseReason, OUTBOUND_CAPACITY, Outbound, SessionHandle},
-        },
+        sessions::roster::{CloseReason, OUTBOUND_CAPACITY, Outbound, SessionHandle},
     },
 };
 
@@ -110,30 +107,6 @@ pub struct ClientSession {
     _seat: SessionGuard,
 }
 
-/// Removes a session from the roster when dropped, so that no session outlives its connection.
-#[derive(Debug)]
-pub(crate) struct SessionGuard {
-    pub(crate) ward: Arc<Ward>,
-    pub(crate) of: LeavingSession,
-}
-
-impl SessionGuard {
-    pub(crate) fn new(ward: &Ward, client: ClientId, patient: PatientId, session: SessionId) -> Self {
-        Self { ward: ward.shared(), of: LeavingSession { client, patient, session } }
-    }
-}
-
-impl Drop for SessionGuard {
-    fn drop(&mut self) {
-        let now = self.ward.now().mono;
-        let was_left_behind = self.ward.state().sessions.release(&self.of.client, self.of.session, now);
-        if was_left_behind {
-            let end = SessionEnd::Lost("the login was abandoned".into());
-            self.ward.log_event(disconnected(&self.of, &end, false));
-        }
-    }
-}
-
 /// The session and resumption token issued to a client at login.
 #[expect(missing_debug_implementations, reason = "this type's content must not be logged")]
 pub struct LoginGrant {
@@ -174,91 +147,6 @@ impl SessionService<'_> {
             key: token.psk,
             abilities: token.abilities,
         }))
-    }
-
-    /// Checks that a code is for a patient's app, so that the portal cannot use up the attempts of a wearable's code.
-    ///
-    /// # Errors
-    /// [`Fault::DeniedCodeUnknown`], [`Fault::LocalStorage`].
-    pub async fn require_patient_offer(self, selector: Selector) -> Result<(), Fault> {
-        let now = self.ward.now().wall;
-        let offers = self.ward.store.read(move |view| view.open_offers(now)).await?;
-        let is_open =
-            offers.iter().any(|offer| (offer.code.selector, offer.kind) == (selector, ClientKind::Patient));
-        is_open.then_some(()).ok_or(Fault::DeniedCodeUnknown)
-    }
-
-    /// Uses up one attempt of a pairing code, and commits the new count before returning.
-    ///
-    /// # Errors
-    /// [`Fault::DeniedCodeUnknown`], [`Fault::LocalStorage`].
-    pub async fn spend_guess(self, selector: Selector) -> Result<Offer, Fault> {
-        let now = self.ward.now().wall;
-        let offer = self.ward.store.write(move |ledger| ledger.spend_guess(selector, now)).await?;
-        offer.ok_or(Fault::DeniedCodeUnknown)
-    }
-
-    /// Stores a client that proved its pairing code as pending until its first login. Returns the client's id and the
-    /// gateway keys for it to pin.
-    ///
-    /// # Errors
-    /// [`Fault::DeniedCodeForAnother`], [`Fault::DeniedPairedElsewhere`], [`Fault::LocalStorage`]. If another client
-    /// has used the code, a wearable gets [`ClientProtocolError::CodeUsed`]. A patient client gets [`Fault::DeniedBusy`] and
-    /// retries, because the other client may be its own interrupted attempt.
-    pub async fn enrol(
-        self,
-        enrolment: &Enrolment,
-        offer: &Offer,
-        arrival: &LoginConnection,
-    ) -> Result<(ClientId, GatewayIdentity), Fault> {
-        let id = match enrolment.wanted() {
-            Some(ClientId::Wearable(device)) => ClientId::Wearable(*device),
-            _ => ClientId::Patient(offer.patient.clone()),
-        };
-        if matches!(id, ClientId::Wearable(device) if self.ward.state().devices.only_sends(device)) {
-            return Err(Fault::DeniedUnknown);
-        }
-        let pinned = enrolment.binding(id.clone())?;
-        let (granted, pins) = self.ward.keyring().to_grant(arrival.tls_key.map(|(n, _)| n))?;
-        let pins = arrival.pins(pins, true);
-        let (name, selector, now) = (enrolment.name().cloned(), enrolment.selector(), self.ward.now().wall);
-        let (replaces, wanted, is_phone) = (offer.replaces, id.clone(), arrival.is_phone);
-        let kept = self.ward.store.write(move |ledger| {
-            if let Some(active) = ledger.client(&wanted)?
-                && active.standing == BindingState::Active
-                && matches!(wanted, ClientId::Patient(_))
-                && !replaces
-            {
-                return Err(StoreError::AlreadyPaired {
-                    since: active.paired_at,
-                    last_seen: active.last_seen,
-                });
-            }
-            ledger.enrol_pending(&pinned, name.as_ref(), selector, now)?;
-            if is_phone {
-                ledger.mark_phone(&wanted)?;
-            }
-            ledger.pin(&wanted, pinned.login.key_id(), pins)
-        });
-        match kept.await {
-            Ok(()) => {
-                if matches!(id, ClientId::Wearable(_)) {
-                    let at = self.ward.now().mono;
-                    self.ward.state().refusals.has_paired(&arrival.source, at);
-                }
-                Ok((id, granted))
-            }
-            Err(StoreError::CodeInUse) => {
-                self.ward.store.write(move |ledger| ledger.give_back_guess(selector)).await?;
-                let tries_again = matches!(id, ClientId::Patient(_));
-                Err(if tries_again {
-                    Fault::DeniedBusy
-                } else {
-                    Fault::Mistake(ClientProtocolError::CodeUsed)
-                })
-            }
-            Err(error) => Err(error.into()),
-        }
     }
 
     /// Opens a session for a verified client. Call this before replying to the login.
@@ -522,54 +410,6 @@ impl SessionService<'_> {
         });
         committed.await
     }
-
-    /// Closes a session and records the disconnection in the journal.
-    pub async fn leave(self, admitted: &LeavingSession, reason: &SessionEnd) {
-        let now = self.ward.now();
-        let deliberate = !matches!(reason, SessionEnd::Lost(_));
-        let (was_current, is_back, is_asleep) = {
-            let mut state = self.ward.state();
-            let current = state.sessions.close(admitted, reason, now.mono);
-            let restarts = matches!(&admitted.client, ClientId::Wearable(id)
-                if state.devices.get(id).is_some_and(|device| device.update.restarts()));
-            // A phone drops its connection whenever the app is hidden.
-            let is_asleep = !deliberate
-                && matches!(&admitted.client, ClientId::Patient(patient) if state.phones.get(patient).is_some());
-            state.sessions.link_mut(&admitted.client).errors +=
-                u64::from(!deliberate && !restarts && !is_asleep);
-            (current, state.sessions.get(&admitted.client).is_some(), is_asleep)
-        };
-        self.ward.monitoring().check_patients(std::slice::from_ref(&admitted.patient));
-        // A client displaced by its own newer session is still connected, so report no disconnection.
-        let should_report = was_current || !matches!(reason, SessionEnd::ByWard(DisconnectReason::Displaced));
-        let end = should_report.then(|| disconnected(admitted, reason, is_asleep));
-        end.iter().for_each(|end| self.ward.publish(end.clone()));
-        let (id, noted_end) = (admitted.client.clone(), end.clone());
-        // If the client has already reconnected, the stored token belongs to the new session and must stay.
-        let ends_resumption = !is_back
-            && matches!(
-                reason,
-                SessionEnd::ByClient(DisconnectReason::EndedByPatient)
-                    | SessionEnd::ByWard(DisconnectReason::EndedByDoctor)
-            );
-        let noted = self.ward.store.write(move |ledger| {
-            if ends_resumption {
-                ledger.delete_tokens(&id)?;
-            }
-            match ledger.seen(&id, None, now.wall) {
-                Ok(()) | Err(StoreError::UnknownClient) => {}
-                Err(error) => return Err(error),
-            }
-            noted_end.iter().try_for_each(|end| ledger.note(end, now.wall))
-        });
-        if let Err(error) = noted.await {
-            tracing::warn!(%error, "cannot store the end of a session; the journal event will be retried");
-            end.into_iter().for_each(|end| self.ward.queue_event(end));
-            if ends_resumption {
-                self.ward.state().sessions.reject_token(&admitted.client, true);
-            }
-        }
-    }
 }
 
 /// Resets a newly paired wearable's sampling and upload intervals to those of the wearable that it replaces, or to the
@@ -585,17 +425,4 @@ fn reset_intervals(ledger: &WriteTx<'_>, client: &ClientId, now: UnixMillis) -> 
     }
     let Cadence { sample_ms, upload_ms } = settings.cadence();
     ledger.note(&JournalEvent::Settings { device: *device, sample_ms, upload_ms, by: None }, now)
-}
-
-fn disconnected(
-    LeavingSession { client, patient, .. }: &LeavingSession,
-    end: &SessionEnd,
-    asleep: bool,
-) -> JournalEvent {
-    JournalEvent::Disconnected {
-        client: Client { id: client.clone(), patient: patient.clone() },
-        reason: end.to_string(),
-        on_purpose: matches!(end, SessionEnd::ByClient(DisconnectReason::EndedByPatient)),
-        asleep,
-    }
 }
