@@ -60,7 +60,7 @@ impl Monitor {
             let assessed = self.assess(cx, patient, now);
             let value = Level::of(assessed.shown.points.into());
             score = self
-                .score_priority(cx, patient, assessed.shown, &measured)
+                .score_priority(cx, patient, assessed.shown, &measured, None)
                 .map(|priority| Finding { value: Some(value), ..Finding::of(priority) });
             if score.is_none() {
                 self.alarms.improve(patient, Condition::Score, value, now);
@@ -96,7 +96,7 @@ impl Monitor {
         let signs = with_cuff.filter(|with_cuff| score_of(*with_cuff) >= score_of(signs)).unwrap_or(signs);
         let score = score_of(signs);
         let priority = self
-            .score_priority(cx, heard.patient, score, &signs)
+            .score_priority(cx, heard.patient, score, &signs, Some(taken))
             .filter(|_| !cx.directory.is_child(heard.patient, now));
         if let Some(watch) = self.watches.get_mut(heard.patient) {
             self.alarms.evaluate_score(watch, heard, Level::of(score.points.into()), priority, now);
@@ -111,8 +111,14 @@ impl Monitor {
         patient: &PatientId,
         score: Total,
         measured: &Signs,
+        taken: Option<UnixMillis>,
     ) -> Option<Priority> {
-        let is_open = |condition| self.alarms.get(Some(patient), condition).is_some();
+        // An alarm that began after the readings were taken does not report them.
+        let is_open = |condition| {
+            self.alarms
+                .get(Some(patient), condition)
+                .is_some_and(|alarm| taken.is_none_or(|taken| alarm.onset().wall <= taken))
+        };
         let is_unreported = |part, sign| {
             let (limits, value) = (&cx.directory.get(patient)?.limits, Level::of(measured.get(part)?.into()));
             let (own, default) = (limits.rule(sign)?.range, Limits::default().rule(sign)?.range);
@@ -351,6 +357,7 @@ impl Monitor {
             patient,
             self.assess(cx, patient, now).shown,
             &self.measured(cx, patient, now),
+            None,
         );
         self.alarms.correct(patient, Condition::Score, *at, rightly, now);
         // If this was the only observation, remove the chart, unless device readings alone warrant a NEWS2 alarm.

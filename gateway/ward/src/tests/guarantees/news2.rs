@@ -37,6 +37,20 @@ async fn score_of_3_during_an_outage_calls_staff() {
 }
 
 #[tokio::test]
+async fn later_limit_alarm_does_not_hide_a_score_of_3_during_an_outage() {
+    let mut scene = charted().await;
+    scene.disconnect();
+    scene.run(400, &with(SPO2, 91));
+    scene.run(100, &normal());
+    let backlog = scene.backlog.take().unwrap();
+    scene.run(40, &with(SPO2, 87));
+    assert!(scene.calls().iter().any(|call| call["condition"] == "spo2_low"));
+    scene.upload(&backlog);
+    scene.run(100, &normal());
+    assert_eq!(scene.call()["condition"], "news2");
+}
+
+#[tokio::test]
 async fn score_of_3_adds_no_call_to_a_limit_alarm_or_against_a_widened_limit() {
     let mut scene = charted().await;
     scene.run(310, &with(SPO2, 87));
