@@ -72,6 +72,8 @@ pub struct Link {
     /// When this subscriber last pinged the broker. `asked` is the time of the oldest unanswered ping.
     pinged_at: Instant,
     asked: Option<Instant>,
+    /// When the oldest ping was sent whose response has not been read. Unlike `asked`, other packets do not clear it.
+    awaited: Option<Instant>,
     /// The requested quality of service, until the broker answers the subscription.
     wanted: Option<QoS>,
     /// The remaining bytes of an oversized message, to be discarded.
@@ -135,17 +137,7 @@ impl Link {
             }
             None => Box::new(socket),
         };
-        let mut link = Self {
-            wire,
-            unsent: BytesMut::new(),
-            unread: BytesMut::new(),
-            numbered: 0,
-            confirmed: Instant::now(),
-            pinged_at: Instant::now(),
-            asked: None,
-            wanted: None,
-            skipping: 0,
-        };
+        let mut link = Self::over(wire);
         // Ignore a write error: the broker may have sent its reason before closing the connection.
         link.send(&Packet::Connect(connect)).await.ok();
         let Packet::ConnAck(answer) = link.receive().await? else { return Err(BrokerError::NoMqtt) };
@@ -155,6 +147,21 @@ impl Link {
                 Err(BrokerError::Login)
             }
             other => Err(BrokerError::Refused(other)),
+        }
+    }
+
+    fn over(wire: Box<dyn Transport>) -> Self {
+        Self {
+            wire,
+            unsent: BytesMut::new(),
+            unread: BytesMut::new(),
+            numbered: 0,
+            confirmed: Instant::now(),
+            pinged_at: Instant::now(),
+            asked: None,
+            awaited: None,
+            wanted: None,
+            skipping: 0,
         }
     }
 
@@ -241,7 +248,7 @@ impl Link {
             };
             match packet {
                 Packet::Publish(message) => return Ok(Some(message)),
-                Packet::PingResp => {}
+                Packet::PingResp => self.awaited = None,
                 Packet::SubAck(answer) => {
                     let granted = self.wanted.take().map(SubscribeReasonCode::Success);
                     return if answer.return_codes == granted.as_slice() {
@@ -276,7 +283,14 @@ impl Link {
     pub async fn keep_alive(&mut self) -> Result<(), BrokerError> {
         self.pinged_at = Instant::now();
         self.asked.get_or_insert(self.pinged_at);
+        self.awaited.get_or_insert(self.pinged_at);
         self.send(&Packet::PingReq).await
+    }
+
+    /// A lower bound on how far this subscriber is behind the broker: a ping's response queues behind earlier messages.
+    #[must_use]
+    pub fn lag(&self) -> Duration {
+        self.awaited.map_or(Duration::ZERO, |sent| sent.elapsed())
     }
 
     /// Disconnects cleanly, so that the broker does not publish the last will.
@@ -345,9 +359,36 @@ impl Link {
                 let message =
                     Publish::read(header, beginning.to_vec().into()).map_err(|_| BrokerError::NoMqtt)?;
                 self.skipping = header.frame_length();
-                Ok(Some(Packet::Publish(Publish { payload: Bytes::new(), ..message })))
+                // The parsed topic would keep the whole packet in memory.
+                let topic = Bytes::copy_from_slice(&message.topic);
+                Ok(Some(Packet::Publish(Publish { topic, payload: Bytes::new(), ..message })))
             }
             read => read.map(Some).map_err(|_| BrokerError::NoMqtt),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{DuplexStream, duplex};
+
+    use super::*;
+
+    impl Transport for DuplexStream {
+        fn acknowledge(&self) {}
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn subscriber_lags_until_it_has_read_up_to_the_ping_response() {
+        let (wire, mut broker) = duplex(64);
+        let (mut link, delay) = (Link::over(Box::new(wire)), Duration::from_secs(6));
+        link.keep_alive().await.unwrap();
+        tokio::time::advance(delay).await;
+        // PUBLISH, PINGRESP, PUBLISH.
+        broker.write_all(b"\x30\x03\0\x01t\xd0\0\x30\x03\0\x01t").await.unwrap();
+        for lag in [delay, Duration::ZERO] {
+            link.next().await.unwrap().unwrap();
+            assert_eq!(link.lag(), lag);
         }
     }
 }

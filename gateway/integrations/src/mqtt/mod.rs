@@ -7,6 +7,7 @@
 mod discovery;
 mod outbox;
 mod pico;
+mod preview;
 mod reconnect;
 mod session;
 pub mod settings;

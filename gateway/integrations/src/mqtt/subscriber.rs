@@ -11,13 +11,13 @@ use gateway_ward::{
     mqtt_monitors::{Message, Source},
 };
 use mqtt::{BrokerError, BrokerSettings, Delivery, Link, Publish};
-use protocol::time::UnixMillis;
 use tokio::{
     sync::Notify,
     time::{Instant, timeout, timeout_at},
 };
 
 use super::{
+    preview::{self, Batch},
     reconnect::{ReconnectBackoff, client_id, refuse_if_replaced},
     settings::Subscription,
 };
@@ -51,9 +51,6 @@ pub struct Subscriber {
     pub(crate) place: usize,
     behind: Notify,
 }
-
-/// Received messages with their arrival times.
-type Batch = Vec<(Publish, UnixMillis)>;
 
 impl Subscriber {
     /// Creates the subscriber without connecting. Client ids are derived from `secret`, because anyone who knows an id
@@ -152,14 +149,10 @@ impl Subscriber {
 
     /// Previews readings until the connection fails or falls behind.
     async fn preview(&self) -> Result<(), BrokerError> {
-        let mut link = self.connect(Delivery::Passing).await?;
-        let connected = self.ward.now().wall;
-        loop {
-            let (batch, _) = self.gather(&mut link).await?;
-            if !self.ward.mqtt().preview_messages(&messages(&batch), &self.source, connected).await {
-                return Ok(());
-            }
-        }
+        let evaluate = |batch: Batch, is_overloaded| async move {
+            self.ward.mqtt().preview_messages(&messages(&batch), &self.source, is_overloaded).await;
+        };
+        preview::run(self.connect(Delivery::Passing).await?, || self.ward.now().wall, evaluate).await
     }
 
     /// Collects the next batch of messages, and returns whether the broker has just granted the subscription.

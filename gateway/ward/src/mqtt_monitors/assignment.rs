@@ -40,7 +40,7 @@ pub(super) struct Session {
     pub(super) is_undated: bool,
     /// The device timestamp and arrival time of the last reading that was displayed ahead of a backlog.
     pub(super) previewed: Option<(UnixMillis, UnixMillis)>,
-    /// The device's transit time without a queue: that of its last prompt preview, or a shorter one since.
+    /// The device's transit time without a queue: that of its last preview, or a shorter one since.
     pub(super) base_transit_ms: Option<i64>,
     /// Whether no sample of this session has been stored yet.
     pub(super) is_new: bool,

@@ -11,6 +11,8 @@ const MAX_DELAY: Duration = Duration::from_secs(10);
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 /// The limit on how far a slow batch extends that pause.
 const SLOWEST_BATCH: Duration = Duration::from_secs(60);
+/// How long an overload counts after its last report. A congested connection is reported about every 15 s.
+const OVERLOAD_HOLD: Duration = Duration::from_secs(20);
 
 #[derive(Debug, Default)]
 pub(crate) struct Backlog {
@@ -20,6 +22,7 @@ pub(crate) struct Backlog {
     pace: Duration,
     /// When the last delayed batch finished. A prompt batch does not clear it, because it may be from another broker.
     last_delayed: Option<Monotonic>,
+    last_overloaded: Option<Monotonic>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -48,12 +51,18 @@ impl Backlog {
         self.idle_since = Some(now);
     }
 
+    /// Records that even the live preview cannot keep up.
+    pub(super) const fn report_overload(&mut self, now: Monotonic) {
+        self.last_overloaded = Some(now);
+    }
+
     fn is_storing_late(&self, now: Monotonic) -> bool {
         self.storing.is_some_and(|batch| batch.is_delayed || now.since(batch.since) >= MAX_DELAY)
     }
 
     pub(crate) fn exists(&self, now: Monotonic) -> bool {
         self.is_storing_late(now)
+            || self.last_overloaded.is_some_and(|at| now.since(at) < OVERLOAD_HOLD)
             || self.last_delayed.is_some_and(|at| now.since(at) <= MAX_DELAY + self.pace)
     }
 }

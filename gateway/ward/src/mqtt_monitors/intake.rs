@@ -1,11 +1,7 @@
 //! Turns MQTT monitor readings into samples, which are scored, displayed and evaluated immediately. Samples are
 //! committed together with their replay markers, so a message redelivered after a crash is stored only once.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    iter, mem,
-    time::Duration,
-};
+use std::{collections::BTreeMap, iter, mem, time::Duration};
 
 use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
 use gateway_model::settings::Profile;
@@ -31,11 +27,6 @@ const GROUP_COMMIT_DELAY: Duration = Duration::from_millis(2);
 
 /// Messages that are processed before other tasks get a turn.
 const SLICE: usize = 64;
-
-/// A preview that is this far behind must skip ahead.
-const MAX_PREVIEW_LAG: Duration = Duration::from_secs(5);
-/// Old readings from fewer devices in one slice are no sign of lag: a monitor may be sending its history.
-const MIN_LAGGING_DEVICES: usize = 16;
 
 /// One device's samples that are waiting to be stored.
 struct Unsaved {
@@ -144,32 +135,23 @@ impl MqttService<'_> {
     }
 
     /// Displays and evaluates new messages that are still behind a backlog at the broker. They are stored and counted
-    /// later, when they arrive in order. `connected` is when their connection opened. Returns false if that connection has
-    /// fallen behind too, and must be replaced to get current readings.
-    pub async fn preview_messages(
-        self,
-        messages: &[Message<'_>],
-        source: &Source,
-        connected: UnixMillis,
-    ) -> bool {
-        for slice in messages.chunks(SLICE) {
-            let lag = self.preview_slice(slice, source, connected).await;
-            let now = self.ward.now().wall;
-            if now < connected || lag.min(now.since(connected)) >= MAX_PREVIEW_LAG {
-                return false;
+    /// later, when they arrive in order. `is_overloaded` means that the caller is skipping messages, which counts as a
+    /// backlog.
+    pub async fn preview_messages(self, messages: &[Message<'_>], source: &Source, is_overloaded: bool) {
+        let report = || {
+            if is_overloaded {
+                self.hospital().backlog.report_overload(self.ward.now().mono);
             }
+        };
+        report();
+        for slice in messages.chunks(SLICE) {
+            self.preview_slice(slice, source).await;
+            report();
             yield_now().await;
         }
-        true
     }
 
-    /// Returns the readings' median lag.
-    async fn preview_slice(
-        self,
-        messages: &[Message<'_>],
-        source: &Source,
-        connected: UnixMillis,
-    ) -> Duration {
+    async fn preview_slice(self, messages: &[Message<'_>], source: &Source) {
         let open = |message: &Message<'_>| {
             let (bed, hospital) = (Bed::of(message.topic)?, self.hospital());
             hospital
@@ -178,19 +160,10 @@ impl MqttService<'_> {
         };
         let opened: Vec<ValidatedReading> = messages.iter().filter_map(open).collect();
         self.open_sessions(&opened, source).await.ok();
-        let devices: BTreeSet<_> = opened.iter().map(|opened| &opened.bed.device).collect();
-        let mut lags = Vec::new();
         for opened in &opened {
             let hospital = &mut *self.hospital();
             let Ok((device, session)) = self.session_for(hospital, opened) else { continue };
-            // A device's first reading counts as prompt, so that every device gets a turn on each connection.
-            let is_first = session.previewed.is_none_or(|(_, arrived)| arrived < connected);
-            lags.push(if is_first || devices.len() < MIN_LAGGING_DEVICES {
-                session.base_transit_ms = opened.transit_ms();
-                Duration::ZERO
-            } else {
-                session.queue_delay(opened).unwrap_or_default() + self.ward.now().wall.since(opened.arrived)
-            });
+            session.base_transit_ms = opened.transit_ms();
             let time = opened.vitals.time.unwrap_or(opened.arrived);
             let was_set_right = |last| last > opened.arrived && opened.dated().is_some();
             if session.previewed.is_none_or(|(last, _)| time > last || was_set_right(last)) {
@@ -199,7 +172,6 @@ impl MqttService<'_> {
                 session.feed.preview(report);
             }
         }
-        median(lags.into_iter()).unwrap_or_default()
     }
 
     fn open_and_count(self, message: &Message<'_>) -> Option<ValidatedReading> {

@@ -56,6 +56,16 @@ fn calls_about_backlog(ward: &Ward) -> bool {
 }
 
 #[tokio::test]
+async fn repeated_overload_calls_staff_even_if_no_reading_gets_through() {
+    let clinic = fixtures::Clinic::new().await;
+    for second in 0..60 {
+        clinic.ward.mqtt().preview_messages(&[], &source(), second % 16 == 0).await;
+        assert_eq!(calls_about_backlog(&clinic.ward), second >= 30, "{second} s");
+        clinic.wait_without_disk(1);
+    }
+}
+
+#[tokio::test]
 async fn lasting_backlog_calls_staff_whatever_the_devices_clock_says() {
     for (clock_error, delay, preview_lag) in [
         (0, 15, Some(0)),
@@ -69,10 +79,10 @@ async fn lasting_backlog_calls_staff_whatever_the_devices_clock_says() {
         (0, 5, Some(0)),
     ] {
         let clinic = fixtures::Clinic::new().await;
-        let beds: [_; 16] = std::array::from_fn(|n| Bed::new("h", "w", &format!("p{n}")).unwrap());
+        let beds: [_; 2] = std::array::from_fn(|n| Bed::new("h", "w", &format!("p{n}")).unwrap());
         let (ward, names) = (&clinic.ward, beds.each_ref().map(|bed| bed.device.to_string()));
         let keys = ward.mqtt().change_keys(&names, KeyChange::Provision, &fixtures::by()).await.unwrap();
-        let (mut calls, connected) = (Vec::new(), ward.now().wall);
+        let mut calls = Vec::new();
         for second in 0..70 {
             clinic.wait_without_disk(1);
             let (topics, arrived) = (beds.each_ref().map(Bed::topic), ward.now().wall);
@@ -95,10 +105,7 @@ async fn lasting_backlog_calls_staff_whatever_the_devices_clock_says() {
                 }))
             });
             if preview_lag.is_some() {
-                let is_current = ward.mqtt().preview_messages(&live, &source(), connected).await;
-                assert_eq!(is_current, delays[0] < 5, "a lagging preview skips ahead");
-                let is_current = ward.mqtt().preview_messages(&queued[..1], &source(), connected).await;
-                assert!(is_current, "one device's old readings are no lag");
+                ward.mqtt().preview_messages(&live, &source(), delays[0] >= 10).await;
             }
             if second == 35 && (clock_error, delay) == (0, 15) {
                 let status = ward.mqtt().hospital_status(ward.now().mono).unwrap();
