@@ -40,7 +40,8 @@ const AVERAGING_WINDOW: u32 = 10 * UNITS_PER_SECOND;
 const INTERVALS: usize = 24;
 /// Minimum beat intervals required for a heart rate, unless one of them is a pause.
 const MIN_INTERVALS: u64 = 3;
-/// A beat interval of 3 s or more is a pause. It counts towards the rate unless movement may have hidden beats in it.
+/// A beat interval of 3 s or more is a pause. It counts towards the rate unless movement or clipping may have hidden
+/// beats in it.
 const PAUSE_SECONDS: u32 = 3;
 const PAUSE: u32 = PAUSE_SECONDS * UNITS_PER_SECOND;
 /// A beat interval longer than this (33 bpm) counts as slow.
@@ -128,6 +129,8 @@ pub struct Ecg {
     is_reapplied: bool,
     /// Seconds since the electrodes last moved.
     calm_seconds: u8,
+    /// Seconds since the signal was last clipped.
+    unclipped_seconds: u8,
     /// Whether a second with neither a beat nor electrode movement has passed since the last beat.
     rested: bool,
     /// Whether the previous beat interval contained a quiet second and no possibly missed beat.
@@ -168,6 +171,7 @@ impl Ecg {
             lost: 0,
             is_reapplied: false,
             calm_seconds: 0,
+            unclipped_seconds: u8::MAX,
             rested: false,
             was_rested: false,
             pauses: 0,
@@ -238,6 +242,8 @@ impl Ecg {
             let calm = self.chain.is_calm(&self.signal);
             self.calm_seconds = if calm { self.calm_seconds.saturating_add(1) } else { 0 };
             self.rested |= calm && !beating;
+            self.unclipped_seconds =
+                if self.level.saturated { 0 } else { self.unclipped_seconds.saturating_add(1) };
         }
         if self.ticks_without_beat() > RELEARN_SECONDS * HZ
             && self.chain.may_miss_beats()
@@ -300,7 +306,8 @@ impl Ecg {
         let is_pause = interval >= PAUSE;
         self.pauses = self.pauses << 1 | u8::from(is_pause);
         let is_first_pause = self.pauses == 1;
-        let is_doubtful = is_pause && (!self.rested || (is_first_pause && missed));
+        let was_clipped = u32::from(self.unclipped_seconds) < interval.min(LONGEST) / UNITS_PER_SECOND;
+        let is_doubtful = is_pause && (was_clipped || !self.rested || (is_first_pause && missed));
         // A single pause is not averaged with the rhythm before or after it.
         if is_doubtful || is_first_pause || (self.pauses == 0b10 && interval <= SLOW) {
             self.intervals = Ring::new();

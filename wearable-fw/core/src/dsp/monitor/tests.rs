@@ -359,6 +359,22 @@ proptest! {
     }
 }
 
+#[test]
+fn clipped_ecg_is_not_counted_as_a_slow_heartbeat() {
+    let rates = SampleRates { ecg_hz: 245, ppg_hz: 25, acceleration_hz: 25, impedance_hz: 25 };
+    // The clipping begins soon after the start, while the detector is still learning what a calm signal is.
+    for (phase, start) in (0..184).step_by(8).flat_map(|phase| [(phase, 760), (phase, 900)]) {
+        let mut monitor = Monitor::new(rates, Calibration::V1).unwrap();
+        for (at, sample) in SyntheticPatient::new(80.0, 18.0, rates).ecg.skip(phase).take(9000).enumerate() {
+            let is_clipped = (start..start + 615).contains(&at);
+            monitor.push_ecg(if is_clipped { [i32::MAX, i32::MIN][at % 2] } else { sample });
+            let rate = monitor.readings().heart_rate;
+            assert!(!rate.is_ok_and(|rate| rate.value.tenths() < 400), "{rate:?} at {at}: {phase}, {start}");
+        }
+        assert!(monitor.readings().heart_rate.is_ok_and(|rate| rate.value.tenths().abs_diff(800) < 30));
+    }
+}
+
 /// A segment of test input for selected streams, optionally corrupted.
 #[derive(Clone, Debug)]
 struct InputSegment {
