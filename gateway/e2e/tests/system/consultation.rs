@@ -200,6 +200,9 @@ fn messages_missing_from_backup_are_recovered_from_client() {
     ward.cli_json(&["backup", stick.to_str().unwrap()]);
     let words = ward.cli_json(&["recovery-key"])["words"].as_str().unwrap().to_owned();
     assert_eq!(ward.cli_json(&["backup", "--now"])["trouble"], Value::Null);
+    // Unplug the backup drive, because a new message triggers another backup.
+    let unplugged = stick.with_extension("unplugged");
+    fs::rename(&stick, &unplugged).unwrap();
     let lost = write(&ward, &patient, "lost", 90_000);
     patient.type_line(r#"{"say": "lost, too"}"#);
     patient.wait(&json!({"text": "lost, too", "state": "delivered"}));
@@ -207,6 +210,7 @@ fn messages_missing_from_backup_are_recovered_from_client() {
     ward.take_gateway().kill();
     fs::remove_dir_all(ward.folder()).unwrap();
 
+    fs::rename(&unplugged, &stick).unwrap();
     start_restore(&ward, &words, &[]).end().assert_exit(0, &[]);
     ward.start();
     ward.cli_json(&["message", "meanwhile", "--to", "P001"]);

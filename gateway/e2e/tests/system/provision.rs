@@ -317,8 +317,11 @@ fn restored_gateway_accepts_certificate_newer_than_backup() {
     ward.cli_json(&["backup", stick.to_str().unwrap()]);
     let words = ward.cli_json(&["recovery-key"])["words"].as_str().unwrap().to_owned();
     ward.cli_json(&["backup", "--now"]);
+    let unplugged = stick.with_extension("unplugged");
+    fs::rename(&stick, &unplugged).unwrap();
     let newer = ward.cli_json(&["cert", "rotate", "P001"]);
     ward.take_gateway().kill();
+    fs::rename(&unplugged, &stick).unwrap();
     fs::remove_dir_all(ward.folder()).unwrap();
     crate::restore::start_restore(&ward, &words, &[]).end().assert_exit(0, &[]);
     ward.start();

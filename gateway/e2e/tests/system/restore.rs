@@ -54,11 +54,14 @@ fn restored_gateway_serves_existing_clients() {
     let words = ward.cli_json(&["recovery-key"])["words"].as_str().unwrap().to_owned();
     let copied = numbers(&ward.cli_json(&["vitals", "P001", "--last", "1000"]));
     assert_eq!(ward.cli_json(&["backup", "--now"])["trouble"], Value::Null);
-    // These samples arrive after the last backup.
+    // Unplug the backup drive, so that the backup lacks the next samples.
+    let unplugged = format!("{stick}-unplugged");
+    fs::rename(&stick, &unplugged).unwrap();
     more_acknowledgements(&wearable, 2);
 
     ward.take_gateway().kill();
     fs::remove_dir_all(ward.folder()).unwrap();
+    fs::rename(&unplugged, &stick).unwrap();
 
     // First inspect the backup read-only with `--try`.
     let looking = start_restore(&ward, &words, &["--try"]);
