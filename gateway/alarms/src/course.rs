@@ -17,6 +17,8 @@ const GAP: Duration = Duration::from_millis(1_750);
 const OVERLAP: Duration = Duration::from_secs(60);
 /// A backlog is complete when nothing has been added for this long.
 const IDLE: Duration = Duration::from_secs(5);
+/// For this long, a suspended episode is not replaced by another.
+const SUSPENDED_FOR: Duration = Duration::from_secs(120);
 /// Readings that are at most this far apart, or within the device's age limit, form a series.
 const SERIES_GAP: Duration = Duration::from_secs(45);
 
@@ -55,6 +57,8 @@ impl LateEpisode {
 pub(crate) struct MeasurementTracks {
     pub(crate) live: Track,
     pub(crate) late: Option<Box<Track>>,
+    /// The late track as it was when newer readings interrupted an episode in it, and the time of that interruption.
+    pub(crate) suspended: Option<Box<(Track, At)>>,
     /// When the last late report arrived.
     late_arrival: Option<At>,
     /// The time since which the live track has seen every report.
@@ -107,6 +111,7 @@ impl MeasurementTracks {
             && self.is_idle(now)
             && self.late.as_ref().and_then(|late| late.reported) < newest
         {
+            self.suspend_late(now);
             // Start the late track from the live track's state, because the backlog continues where the live data
             // stopped.
             self.late.insert(Box::new(self.live)).is_isolated = false;
@@ -136,14 +141,28 @@ impl MeasurementTracks {
             return None;
         }
         self.late_arrival = Some(now);
+        if self.late.as_ref().and_then(|late| late.reported).is_some_and(|last| at.since(last) > limit) {
+            self.suspend_late(now);
+        }
         let late = self.late.get_or_insert_default();
         if late.reported.is_some_and(|last| last.since(at) > JITTER) {
-            **late = Track::default();
+            let continues =
+                |track: &Track| track.reported.is_some_and(|last| last < at && at.since(last) <= limit);
+            **late = self.suspended.take().map(|saved| saved.0).filter(continues).unwrap_or_default();
         }
         let isolated = late.advance(at, delays).then(|| episode(late)).flatten();
         late.add(reading, at, delays);
         late.is_isolated &= newest.is_none_or(|newest| at.distance(newest) >= ISOLATED);
         isolated.or_else(|| episode(late))
+    }
+
+    /// Saves an episode in the late track, because its backlog may continue after the newer readings.
+    fn suspend_late(&mut self, now: At) {
+        if let Some(late) = self.late.as_deref().filter(|late| !late.is_calm())
+            && self.suspended.as_ref().is_none_or(|saved| now.since(saved.1) > SUSPENDED_FOR)
+        {
+            self.suspended = Some(Box::new((*late, now)));
+        }
     }
 
     /// Confirms an isolated reading at the end of a backlog.
@@ -179,4 +198,29 @@ pub(crate) fn episode(track: &Track) -> Option<LateEpisode> {
     let ((side, priority), (until, value), (_, place)) = (track.alarm?, track.abnormal?, track.last?);
     let onset = track.onset?;
     (place.beyond() == Some(side)).then_some(LateEpisode { side, priority, onset, until, value })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn newer_readings_do_not_restart_the_delay_of_an_episode_in_a_backlog() {
+        let low = Reading { place: LimitZone::Beyond(Side::Low), ..Reading::NORMAL };
+        // A delayed preview interrupts a fast backlog, or live readings interrupt a slow one.
+        for (pause, age) in [(1, 20), (6, 0)] {
+            let mut tracks = MeasurementTracks::default();
+            let mut add = |reading, at: i64, now: i64| {
+                let timing =
+                    Timing { at: At(at * 1_000), now: At(now * 1_000), limit: Duration::from_secs(12) };
+                tracks.add(Some(reading), timing, Delays([Duration::from_secs(30); 3]))
+            };
+            let found = (0..40).find_map(|second| {
+                let now = 1_000 + second * pause;
+                add(Reading::NORMAL, now - age, now);
+                add(low, second, now)
+            });
+            assert_eq!(found.map(|episode| episode.onset), Some(At(0)), "{pause} s, {age} s");
+        }
+    }
 }

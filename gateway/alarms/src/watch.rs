@@ -190,14 +190,14 @@ impl SignEvaluator {
                 else {
                     continue;
                 };
-                let MeasurementTracks { live, late, .. } = &mut channel.course;
+                let MeasurementTracks { live, late, suspended, .. } = &mut channel.course;
                 let value = live.abnormal.and_then(|(_, value)| value);
                 let side = value.zip(rule.as_ref()).and_then(|(value, rule)| rule.place(value).beyond());
                 if side.is_none() || live.alarm.is_some_and(|(of, _)| Some(of) != side) {
                     live.dismiss();
                 }
                 channel.is_implausible &= rule.is_some();
-                *late = None;
+                (*late, *suspended) = (None, None);
             }
         }
         (self.limits, self.rules) = (limits, rules);
