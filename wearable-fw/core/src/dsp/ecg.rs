@@ -30,6 +30,8 @@ const REAPPLIED_SECONDS: u16 = 60;
 /// A second of ECG is clipped if more than `1 / RAILED` of its samples are at the input limit, which is longer than any
 /// QRS.
 const RAILED: u16 = 8;
+/// No heart moves the baseline by more microvolts per 100 ms than this, averaged over a second.
+const ARTEFACT_SWING: i32 = 2000;
 /// Beat timing units (1/16 tick) per second.
 const UNITS_PER_SECOND: u32 = HZ << TIME_FRACTION_BITS;
 /// Beats in the first 600 ms are counted but not reported, because the filters are still filling and a truncated wave
@@ -129,8 +131,8 @@ pub struct Ecg {
     is_reapplied: bool,
     /// Seconds since the electrodes last moved.
     calm_seconds: u8,
-    /// Seconds since the signal was last clipped.
-    unclipped_seconds: u8,
+    /// Seconds since beats may have been hidden by clipping, a large artefact or thresholds that were too high.
+    visible_seconds: u8,
     /// Whether a second with neither a beat nor electrode movement has passed since the last beat.
     rested: bool,
     /// Whether the previous beat interval contained a quiet second and no possibly missed beat.
@@ -171,7 +173,7 @@ impl Ecg {
             lost: 0,
             is_reapplied: false,
             calm_seconds: 0,
-            unclipped_seconds: u8::MAX,
+            visible_seconds: u8::MAX,
             rested: false,
             was_rested: false,
             pauses: 0,
@@ -242,8 +244,8 @@ impl Ecg {
             let calm = self.chain.is_calm(&self.signal);
             self.calm_seconds = if calm { self.calm_seconds.saturating_add(1) } else { 0 };
             self.rested |= calm && !beating;
-            self.unclipped_seconds =
-                if self.level.saturated { 0 } else { self.unclipped_seconds.saturating_add(1) };
+            let is_hidden = self.level.saturated || self.signal.whole_swing() > ARTEFACT_SWING;
+            self.visible_seconds = if is_hidden { 0 } else { self.visible_seconds.saturating_add(1) };
         }
         if self.ticks_without_beat() > RELEARN_SECONDS * HZ
             && self.chain.may_miss_beats()
@@ -252,6 +254,15 @@ impl Ecg {
         {
             self.chain.relearn();
             self.started = now;
+            // Only the first such gap is doubtful. In complete heart block, P waves cause relearning in every gap.
+            if self
+                .intervals
+                .iter()
+                .next_back()
+                .is_some_and(|last| last.unsigned_abs() < RELEARN_SECONDS * UNITS_PER_SECOND)
+            {
+                self.visible_seconds = 0;
+            }
         }
         self.tick = Some(Tick { microvolt: self.signal.smooth(), is_first: now == 1, interval: None });
         self.decide()
@@ -306,8 +317,8 @@ impl Ecg {
         let is_pause = interval >= PAUSE;
         self.pauses = self.pauses << 1 | u8::from(is_pause);
         let is_first_pause = self.pauses == 1;
-        let was_clipped = u32::from(self.unclipped_seconds) < interval.min(LONGEST) / UNITS_PER_SECOND;
-        let is_doubtful = is_pause && (was_clipped || !self.rested || (is_first_pause && missed));
+        let was_hidden = u32::from(self.visible_seconds) < interval.min(LONGEST) / UNITS_PER_SECOND;
+        let is_doubtful = is_pause && (was_hidden || !self.rested || (is_first_pause && missed));
         // A single pause is not averaged with the rhythm before or after it.
         if is_doubtful || is_first_pause || (self.pauses == 0b10 && interval <= SLOW) {
             self.intervals = Ring::new();

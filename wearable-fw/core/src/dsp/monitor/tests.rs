@@ -359,19 +359,44 @@ proptest! {
     }
 }
 
+/// Returns the heart rate five times a second, with 2.5 s of an artefact added from sample `start` and 45 s after it.
+fn rates_around_artefact(
+    bpm: u16,
+    phase: usize,
+    start: usize,
+    mut artefact: Signal<i32>,
+) -> Vec<Result<u16, Reason>> {
+    let rates = SampleRates { ecg_hz: 245, ..RATES };
+    let mut monitor = Monitor::new(rates, Calibration::V1).unwrap();
+    let ecg = SyntheticPatient::new(bpm.into(), 18.0, rates).ecg.skip(phase).take(start + 615 + 45 * 245);
+    let read = |(at, sample)| {
+        let is_disturbed = (start..start + 615).contains(&at);
+        monitor.push_ecg(sample + if is_disturbed { artefact.next().unwrap() } else { 0 });
+        (at % 49 == 0).then(|| monitor.readings().heart_rate.map(|rate| rate.value.tenths()))
+    };
+    ecg.enumerate().filter_map(read).collect()
+}
+
 #[test]
-fn clipped_ecg_is_not_counted_as_a_slow_heartbeat() {
-    let rates = SampleRates { ecg_hz: 245, ppg_hz: 25, acceleration_hz: 25, impedance_hz: 25 };
-    // The clipping begins soon after the start, while the detector is still learning what a calm signal is.
-    for (phase, start) in (0..184).step_by(8).flat_map(|phase| [(phase, 760), (phase, 900)]) {
-        let mut monitor = Monitor::new(rates, Calibration::V1).unwrap();
-        for (at, sample) in SyntheticPatient::new(80.0, 18.0, rates).ecg.skip(phase).take(9000).enumerate() {
-            let is_clipped = (start..start + 615).contains(&at);
-            monitor.push_ecg(if is_clipped { [i32::MAX, i32::MIN][at % 2] } else { sample });
-            let rate = monitor.readings().heart_rate;
-            assert!(!rate.is_ok_and(|rate| rate.value.tenths() < 400), "{rate:?} at {at}: {phase}, {start}");
+fn artefact_neither_halves_the_heart_rate_nor_hides_bradycardia() {
+    // The early artefacts begin while the detector is still learning what a calm signal is. The largest ones clip.
+    for (phase, start) in (0..184).step_by(8).flat_map(|phase| [760, 900, 6000].map(|start| (phase, start))) {
+        for microvolt in [2_000, 10_000, 100_000, 900_000, 2_000_000] {
+            for bpm in [80, 30, 15] {
+                let artefacts: [Signal<i32>; 3] = [
+                    Box::new([microvolt, -microvolt].into_iter().cycle()),
+                    Box::new(synthetic::noise(1, microvolt)),
+                    Box::new(core::iter::repeat(microvolt)),
+                ];
+                for (kind, artefact) in artefacts.into_iter().enumerate() {
+                    let rates = rates_around_artefact(bpm, phase, start, artefact);
+                    let case = (bpm, phase, start, microvolt, kind);
+                    assert!(rates.iter().flatten().all(|tenths| *tenths >= bpm * 5), "{case:?}: {rates:?}");
+                    let mut last = rates.iter().rev().take(20).flatten();
+                    assert!(last.any(|tenths| tenths.abs_diff(bpm * 10) < 30), "{case:?}: {rates:?}");
+                }
+            }
         }
-        assert!(monitor.readings().heart_rate.is_ok_and(|rate| rate.value.tenths().abs_diff(800) < 30));
     }
 }
 
