@@ -254,7 +254,9 @@ impl Condition {
             Self::WeightGain => "weight gain".into(),
             Self::MeasurementOverdue => "planned measurement overdue".into(),
             Self::UnreadableValue => "unreadable vital sign: check the monitor".into(),
-            Self::MqttBacklog => "monitor readings are queuing and may be lost: call a technician".into(),
+            Self::MqttBacklog => {
+                "monitor alarms may be late or lost: check patients in person, call a technician".into()
+            }
         }
     }
 

@@ -1,9 +1,15 @@
 //! Keeps the live preview of MQTT readings current when the gateway or its network is overloaded.
 //!
 //! Receiving a message costs far less than decrypting and evaluating it. The gateway therefore keeps receiving while it
-//! evaluates, and chooses what to skip. Skipped readings follow on the queued connection.
+//! evaluates, and puts the newest messages first. The others are checked in the remaining time, for signs that no later
+//! message carries.
 
-use std::{collections::HashMap, future::pending, mem, time::Duration};
+use std::{
+    collections::{HashMap, VecDeque},
+    future::pending,
+    iter, mem,
+    time::Duration,
+};
 
 use mqtt::{BrokerError, Link, Publish};
 use protocol::time::UnixMillis;
@@ -16,7 +22,10 @@ use tokio::{
 const MIN_ROUND: Duration = Duration::from_millis(100);
 /// If evaluating a batch takes this long, the gateway is overloaded.
 const MAX_ROUND: Duration = Duration::from_secs(2);
-/// The limit on the memory of a batch.
+/// Deferred messages are checked, a slice at a time, for this long in each round.
+const CATCH_UP: Duration = Duration::from_secs(2);
+const SLICE: usize = 64;
+/// The limit on the memory of a batch, and on that of the deferred messages.
 const MAX_BYTES: usize = 32 << 20;
 /// A connection that is this far behind the broker must be replaced to get current readings.
 const MAX_LAG: Duration = Duration::from_secs(5);
@@ -45,12 +54,20 @@ impl Connection for Link {
 /// Calls `evaluate` with each batch and whether the preview is overloaded, until the connection fails or falls behind.
 pub(super) async fn run<F: Future<Output = ()>>(
     mut connection: impl Connection,
+    deferred: &mut Deferred,
     now: impl Fn() -> UnixMillis,
     evaluate: impl Fn(Batch, bool) -> F,
 ) -> Result<(), BrokerError> {
     let (mut batch, mut is_overloaded, mut received) = (Batch::new(), false, Ok(()));
     while received.is_ok() && connection.lag() < MAX_LAG {
-        let (began, evaluating) = (Instant::now(), evaluate(mem::take(&mut batch), is_overloaded));
+        let (began, newest) = (Instant::now(), mem::take(&mut batch));
+        let evaluating = async {
+            evaluate(newest, is_overloaded).await;
+            let until = Instant::now() + CATCH_UP;
+            while Instant::now() < until && !deferred.messages.is_empty() {
+                evaluate(iter::from_fn(|| deferred.pop()).take(SLICE).collect(), is_overloaded).await;
+            }
+        };
         let receiving = async {
             received = receive(&mut connection, &mut batch, &now).await;
             pending::<()>().await;
@@ -67,7 +84,7 @@ pub(super) async fn run<F: Future<Output = ()>>(
         }
         is_overloaded = began.elapsed() >= MAX_ROUND;
         if is_overloaded {
-            skip_superseded(&mut batch);
+            deferred.take_older(&mut batch);
         }
     }
     evaluate(batch, is_overloaded || received.is_ok()).await;
@@ -83,30 +100,53 @@ async fn receive(
     let mut bytes = 0;
     while bytes < MAX_BYTES {
         if let Some(message) = connection.next().await? {
-            bytes += size_of::<Publish>() + message.topic.len() + message.payload.len();
+            bytes += memory(&message);
             batch.push((message, now()));
         }
     }
     Ok(())
 }
 
-/// Removes each message that is followed by a similar one from the same monitor. Without decryption, only the length
-/// distinguishes an occasional cuff pressure from the monitor's continuous readings.
-fn skip_superseded(batch: &mut Batch) {
-    let mut later = HashMap::<_, Vec<usize>>::new();
-    batch.reverse();
-    batch.retain(|(Publish { topic, payload, .. }, _)| {
-        let lengths = later.entry(topic.to_vec()).or_default();
-        let is_last = lengths.iter().all(|length| length.abs_diff(payload.len()) > SIMILAR_LENGTH);
-        lengths.extend(is_last.then_some(payload.len()));
-        is_last
-    });
-    batch.reverse();
+fn memory(message: &Publish) -> usize {
+    size_of::<Publish>() + message.topic.len() + message.payload.len()
+}
+
+/// Messages that newer ones have overtaken, oldest first.
+#[derive(Default)]
+pub(super) struct Deferred {
+    messages: VecDeque<(Publish, UnixMillis)>,
+    bytes: usize,
+}
+
+impl Deferred {
+    /// Defers each message that is followed by a similar one from the same monitor. Without decryption, only the length
+    /// hints at an occasional cuff pressure among the monitor's continuous readings.
+    fn take_older(&mut self, batch: &mut Batch) {
+        let mut later = HashMap::<_, Vec<usize>>::new();
+        let (newest, older): (Batch, Batch) =
+            batch.drain(..).rev().partition(|(Publish { topic, payload, .. }, _)| {
+                let lengths = later.entry(topic.to_vec()).or_default();
+                let is_last = lengths.iter().all(|length| length.abs_diff(payload.len()) > SIMILAR_LENGTH);
+                lengths.extend(is_last.then_some(payload.len()));
+                is_last
+            });
+        batch.extend(newest.into_iter().rev());
+        self.bytes += older.iter().map(|(message, _)| memory(message)).sum::<usize>();
+        self.messages.extend(older.into_iter().rev());
+        // The oldest are the first to arrive on the queued connection.
+        while self.bytes > MAX_BYTES {
+            self.pop();
+        }
+    }
+
+    fn pop(&mut self) -> Option<(Publish, UnixMillis)> {
+        self.messages.pop_front().inspect(|(message, _)| self.bytes -= memory(message))
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::{cell::RefCell, collections::VecDeque};
+    use std::cell::RefCell;
 
     use mqtt::QoS;
     use tokio::time::sleep_until;
@@ -141,23 +181,27 @@ mod tests {
         }
     }
 
-    /// Returns each evaluated message with its delay in seconds, whether overload was reported, and the outcome.
+    /// Returns each evaluated message with its delay in seconds, whether overload was reported, and the outcome. An
+    /// overtaken message takes a tenth of the `cost`.
     async fn preview(
         sent: &[Sent],
         cost: Duration,
         congested_from: Duration,
     ) -> (Vec<(Sent, u64)>, bool, Result<(), BrokerError>) {
         let (start, seen, reported) = (Instant::now(), &RefCell::new(Vec::new()), &RefCell::new(false));
+        let newest = &RefCell::new([0; 256]);
         let evaluate = |batch: Batch, is_overloaded| async move {
             *reported.borrow_mut() |= is_overloaded;
             for (Publish { payload, .. }, _) in batch {
-                sleep(cost).await;
+                let known = newest.borrow()[usize::from(payload[1])];
+                newest.borrow_mut()[usize::from(payload[1])] = known.max(payload[0]);
+                sleep(if payload[0] < known { cost / 10 } else { cost }).await;
                 let delay = start.elapsed().as_secs() - u64::from(payload[0]);
                 seen.borrow_mut().push(((payload[0], payload[1], payload.len()), delay));
             }
         };
         let broker = Broker { start, messages: sent.to_vec().into(), congested_from };
-        let outcome = run(broker, || UnixMillis(0), evaluate).await;
+        let outcome = run(broker, &mut Deferred::default(), || UnixMillis(0), evaluate).await;
         (seen.take(), reported.take(), outcome)
     }
 
@@ -174,9 +218,10 @@ mod tests {
             let mut sent = [continuous(monitors), cuffs.to_vec()].concat();
             sent.sort_unstable();
             let cost = Duration::from_secs(4) / u32::from(monitors);
-            let (seen, is_reported, _) = preview(&sent, cost, Duration::MAX).await;
-            assert!(is_reported && seen.iter().all(|(_, delay)| *delay <= 8), "{seen:?}");
-            assert!(cuffs.iter().all(|cuff| seen.iter().any(|(one, _)| one == cuff)));
+            let (mut seen, is_reported, _) = preview(&sent, cost, Duration::MAX).await;
+            seen.retain(|(_, delay)| *delay <= 9);
+            seen.sort_unstable();
+            assert!(is_reported && cuffs.iter().all(|cuff| seen.iter().any(|(one, _)| one == cuff)));
             for monitor in 0..monitors {
                 let seconds =
                     Vec::from_iter(seen.iter().filter(|(one, _)| one.1 == monitor).map(|(one, _)| one.0));
@@ -184,6 +229,24 @@ mod tests {
                 assert_eq!(seconds.last(), Some(&119));
             }
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn overtaken_messages_are_checked_soon_afterwards() {
+        let sent = continuous(100);
+        let (mut seen, is_reported, _) = preview(&sent, Duration::from_millis(30), Duration::MAX).await;
+        assert!(is_reported && !seen.is_sorted() && seen.iter().all(|(_, delay)| *delay <= 9), "{seen:?}");
+        seen.sort_unstable();
+        assert!(seen.into_iter().map(|(one, _)| one).take(11_000).eq(sent.into_iter().take(11_000)));
+    }
+
+    #[test]
+    fn deferred_messages_are_limited_to_the_newest() {
+        let mut deferred = Deferred::default();
+        let message = Publish::new("a".to_owned(), QoS::AtMostOnce, vec![0; MAX_BYTES / 4]);
+        deferred.take_older(&mut (0..6).map(|at| (message.clone(), UnixMillis(at))).collect());
+        assert!(iter::from_fn(|| deferred.pop()).map(|(_, at)| at.0).eq(2..5));
+        assert_eq!(deferred.bytes, 0);
     }
 
     #[tokio::test(start_paused = true)]

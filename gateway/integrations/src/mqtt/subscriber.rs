@@ -17,7 +17,7 @@ use tokio::{
 };
 
 use super::{
-    preview::{self, Batch},
+    preview::{self, Batch, Deferred},
     reconnect::{ReconnectBackoff, client_id, refuse_if_replaced},
     settings::Subscription,
 };
@@ -132,9 +132,9 @@ impl Subscriber {
             self.behind.notified().await;
             let caught_up = async { while timeout(PREVIEW_LINGER, self.behind.notified()).await.is_ok() {} };
             let previewing = async {
-                let mut pause = ReconnectBackoff::new();
+                let (mut pause, mut deferred) = (ReconnectBackoff::new(), Deferred::default());
                 loop {
-                    if let Err(error) = self.preview().await {
+                    if let Err(error) = self.preview(&mut deferred).await {
                         tracing::debug!(trouble = %error, "cannot preview the newest MQTT readings, so they appear only after the broker's backlog is processed");
                         pause.wait().await;
                     }
@@ -148,11 +148,12 @@ impl Subscriber {
     }
 
     /// Previews readings until the connection fails or falls behind.
-    async fn preview(&self) -> Result<(), BrokerError> {
+    async fn preview(&self, deferred: &mut Deferred) -> Result<(), BrokerError> {
         let evaluate = |batch: Batch, is_overloaded| async move {
             self.ward.mqtt().preview_messages(&messages(&batch), &self.source, is_overloaded).await;
         };
-        preview::run(self.connect(Delivery::Passing).await?, || self.ward.now().wall, evaluate).await
+        preview::run(self.connect(Delivery::Passing).await?, deferred, || self.ward.now().wall, evaluate)
+            .await
     }
 
     /// Collects the next batch of messages, and returns whether the broker has just granted the subscription.

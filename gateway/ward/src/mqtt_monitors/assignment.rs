@@ -40,6 +40,8 @@ pub(super) struct Session {
     pub(super) is_undated: bool,
     /// The device timestamp and arrival time of the last reading that was displayed ahead of a backlog.
     pub(super) previewed: Option<(UnixMillis, UnixMillis)>,
+    /// The device timestamp of each sign's last previewed value.
+    previewed_signs: [Option<UnixMillis>; hospital::vitals::INPUTS.len()],
     /// The device's transit time without a queue: that of its last preview, or a shorter one since.
     pub(super) base_transit_ms: Option<i64>,
     /// Whether no sample of this session has been stored yet.
@@ -47,6 +49,24 @@ pub(super) struct Session {
 }
 
 impl Session {
+    /// Records a preview, and removes the values that a later reading has superseded. Returns whether any remain.
+    pub(super) fn retain_newest(&mut self, reading: &mut ValidatedReading) -> bool {
+        let (time, arrived) = (reading.vitals.time.unwrap_or(reading.arrived), reading.arrived);
+        let was_clock_corrected = reading.dated().is_some()
+            && self.previewed.is_some_and(|(last, came)| last > time.max(arrived) && arrived > came);
+        if was_clock_corrected {
+            (self.previewed, self.previewed_signs) = Default::default();
+        }
+        if self.previewed.is_none_or(|(last, _)| time > last) {
+            self.previewed = Some((time, arrived));
+        }
+        for (value, last) in reading.vitals.values.iter_mut().zip(&mut self.previewed_signs) {
+            *value = value.filter(|_| Some(time) > *last);
+            *last = value.map(|_| time).or(*last);
+        }
+        reading.vitals.values.iter().any(Option::is_some)
+    }
+
     /// How long a reading waited at the broker, regardless of the device's clock.
     pub(super) fn queue_delay(&mut self, reading: &ValidatedReading) -> Option<Duration> {
         let transit = reading.transit_ms()?;
@@ -235,6 +255,7 @@ impl MqttService<'_> {
                 base_transit_ms: None,
                 is_undated: false,
                 previewed: None,
+                previewed_signs: Default::default(),
                 is_new: true,
             };
             self.hospital().sessions.insert(name.clone(), session);

@@ -135,7 +135,7 @@ impl MqttService<'_> {
     }
 
     /// Displays and evaluates new messages that are still behind a backlog at the broker. They are stored and counted
-    /// later, when they arrive in order. `is_overloaded` means that the caller is skipping messages, which counts as a
+    /// later, when they arrive in order. `is_overloaded` means that the caller is deferring messages, which counts as a
     /// backlog.
     pub async fn preview_messages(self, messages: &[Message<'_>], source: &Source, is_overloaded: bool) {
         let report = || {
@@ -158,16 +158,13 @@ impl MqttService<'_> {
                 .open(message, &bed, hospital.parse_envelope(message, &bed).ok()?, self.ward.profile())
                 .ok()
         };
-        let opened: Vec<ValidatedReading> = messages.iter().filter_map(open).collect();
+        let mut opened: Vec<ValidatedReading> = messages.iter().filter_map(open).collect();
         self.open_sessions(&opened, source).await.ok();
-        for opened in &opened {
+        for opened in &mut opened {
             let hospital = &mut *self.hospital();
             let Ok((device, session)) = self.session_for(hospital, opened) else { continue };
             session.base_transit_ms = opened.transit_ms();
-            let time = opened.vitals.time.unwrap_or(opened.arrived);
-            let was_set_right = |last| last > opened.arrived && opened.dated().is_some();
-            if session.previewed.is_none_or(|(last, _)| time > last || was_set_right(last)) {
-                session.previewed = Some((time, opened.arrived));
+            if session.retain_newest(opened) {
                 let report = self.report(device, session, opened, source, score::of(&opened.vitals.values));
                 session.feed.preview(report);
             }
@@ -267,7 +264,7 @@ impl MqttService<'_> {
         source: &Source,
         score: Option<Score>,
     ) -> Report {
-        device.heard.last = Some((opened.bed.clone(), opened.arrived));
+        device.heard.last = Some((opened.bed.clone(), self.ward.now().wall));
         session.heard = self.ward.now().mono;
         session.is_undated = opened.dated().is_none();
         let method = if opened.is_protected() { Method::MONITOR } else { Method::INSECURE_LINK };

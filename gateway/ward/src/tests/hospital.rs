@@ -49,6 +49,48 @@ async fn silence_after_one_reading_raises_no_data_except_for_cuffs_and_spot_devi
     }
 }
 
+#[tokio::test]
+async fn overtaken_preview_alarms_only_for_signs_without_a_later_value() {
+    for (age, clock_error) in [0, 3, 40].into_iter().flat_map(|age| [0, 2, 100].map(|error| (age, error))) {
+        let (clinic, bed) = (fixtures::Clinic::new().await, Bed::new("h", "w", "p").unwrap());
+        let (ward, names, topic) = (&clinic.ward, [bed.device.to_string()], bed.topic());
+        let keys = ward.mqtt().change_keys(&names, KeyChange::Provision, &fixtures::by()).await.unwrap();
+        let key = &keys[&bed.device].key;
+        let vitals = |age: u64, values: &[f64]| Vitals {
+            values: std::array::from_fn(|at| values.get(at).copied()),
+            time: Some(UnixMillis(ward.now().wall.0 + clock_error * 1_000 - age * 1_000)),
+            ..Vitals::default()
+        };
+        let preview = async |age, values: &[f64]| {
+            let content = Content::Sealed(Sealed::new(&vitals(age, values), key, [2; 16]));
+            let payload = Envelope { content, sent: None }.write(&bed, Duration::ZERO);
+            let arrived = UnixMillis(ward.now().wall.0 - age * 1_000);
+            let message =
+                Message { topic: topic.as_bytes(), payload: payload.as_bytes(), is_repeat: false, arrived };
+            ward.mqtt().preview_messages(&[message], &source(), false).await;
+        };
+        send(ward, &bed, key, &vitals(0, &[72.0, 97.0])).await;
+        for second in 0..80 {
+            clinic.wait_without_disk(1);
+            preview(0, &[72.0, 97.0]).await;
+            if second == 50 {
+                preview(age, &[72.0, 60.0, 60.0, 30.0]).await;
+            }
+            ward.monitoring().check_all();
+        }
+        let alarms = ward.monitoring().alarms();
+        let low = alarms.iter().filter_map(|alarm| match alarm.condition {
+            ::alarms::Condition::TooLow(sign) => Some((sign.is_pressure(), alarm.call.is_some())),
+            _ => None,
+        });
+        let low = Vec::from_iter(low);
+        assert!(
+            low.contains(&(true, true)) && low.iter().all(|one| one.0),
+            "{age}, {clock_error}: {alarms:?}"
+        );
+    }
+}
+
 fn calls_about_backlog(ward: &Ward) -> bool {
     ward.monitoring().check_all();
     let alarms = ward.monitoring().alarms();

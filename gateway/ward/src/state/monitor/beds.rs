@@ -122,7 +122,9 @@ impl Beds {
         };
         // Ignore a sample that was already shown live and now arrives again for storage.
         let is_news = |newest: &LatestSample| newest.taken != taken || newest.sample != *sample;
-        if !kept.first().is_none_or(|newest| gives_way(newest) && is_news(newest)) {
+        // A current sample that arrives out of order may still have the latest value of an occasional quantity.
+        let position = kept.iter().position(gives_way).unwrap_or(kept.len());
+        if position > 0 && !is_current || !kept.get(position).is_none_or(is_news) {
             return;
         }
         let newest = |sample| LatestSample {
@@ -136,13 +138,15 @@ impl Beds {
             limit,
         };
         // Most devices send the same quantities every time, so reuse the allocated codes and units.
-        if let Some(before) = kept.first_mut().filter(|before| kinds(&before.sample).eq(kinds(sample))) {
+        if let Some(before) =
+            kept.first_mut().filter(|before| position == 0 && kinds(&before.sample).eq(kinds(sample)))
+        {
             let mut quantities = std::mem::take(&mut before.sample.quantities);
             quantities.iter_mut().zip(&sample.quantities).for_each(|(kept, new)| kept.reading = new.reading);
             *before = newest(Sample { quantities, ..*sample });
             return;
         }
-        kept.insert(0, newest(sample.clone()));
+        kept.insert(position, newest(sample.clone()));
         let mut known = BTreeSet::new();
         kept.retain(|newest| {
             let codes = kinds(&newest.sample).map(|(code, is_line, _)| (code.clone(), is_line));
@@ -369,6 +373,21 @@ mod tests {
         live.update(&patient, DEVICE, &sample(1, Some(at(1_000).wall)), None, Cadence::UNTOLD, at(600_100));
         live.update(&patient, DEVICE, &sample(1, None), None, Cadence::UNTOLD, at(600_100));
         assert!(of(&live).is_current(Monotonic(600_200)));
+    }
+
+    #[test]
+    fn overtaken_sample_updates_only_quantities_without_a_later_value() {
+        let (mut live, patient) = live(Some(at(0).wall), Cadence::UNTOLD, at(0));
+        let signs = [KnownQuantity::SPO2, KnownQuantity::RESPIRATION];
+        for (ms, values) in [(1, &[97, 16][..]), (3, &[98]), (2, &[90, 35])] {
+            let quantities = signs.iter().zip(values).map(|(sign, value)| sign.measured(*value, 0)).collect();
+            let sample = Sample { quantities, ..sample(ms, Some(at(ms).wall)) };
+            live.update(&patient, DEVICE, &sample, None, Cadence::UNTOLD, at(3));
+        }
+        assert_eq!(
+            signs.map(|sign| live.current(&patient, sign, Monotonic(3)).unwrap().from.sample.seq.0),
+            [3, 2]
+        );
     }
 
     #[test]
