@@ -37,6 +37,8 @@ const FASTEST: u32 = 16;
 const FAST_RUN: i32 = 6 * ONE;
 /// Height of a tall P wave (0.25 mV), or of a narrow QRS of about 0.3 mV.
 const P_WAVE: i32 = 96;
+/// The limit on the minimum beat height. Beats are accepted from 3/4 of it, which still excludes a P wave of 0.3 mV.
+const MAX_FLOOR: i32 = 144;
 /// After start-up, wait this long for a QRS before accepting peaks as small as P waves. It exceeds one interval at 6
 /// bpm.
 const FIRST_QRS: u32 = 11 * HZ;
@@ -156,7 +158,7 @@ impl BeatTracker {
 
     /// Sets the minimum beat height from this patient's recent beats.
     pub(super) fn trust_heights(&mut self) {
-        self.floor = (octile(&self.heights, 4) / 3).clamp(MIN_BEAT_HEIGHT, P_WAVE);
+        self.floor = (octile(&self.heights, 4) * 2 / 3).clamp(MIN_BEAT_HEIGHT, MAX_FLOOR);
     }
 
     pub(super) const fn lower_floor(&mut self) {
