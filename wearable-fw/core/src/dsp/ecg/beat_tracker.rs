@@ -37,8 +37,8 @@ const FASTEST: u32 = 16;
 const FAST_RUN: i32 = 6 * ONE;
 /// Height of a tall P wave (0.25 mV), or of a narrow QRS of about 0.3 mV.
 const P_WAVE: i32 = 96;
-/// The limit on the minimum beat height. Beats are accepted from 3/4 of it, which still excludes a P wave of 0.3 mV.
-const MAX_FLOOR: i32 = 144;
+/// The limit on the minimum beat height, just above a P wave of 0.3 mV.
+const MAX_FLOOR: i32 = 108;
 /// After start-up, wait this long for a QRS before accepting peaks as small as P waves. It exceeds one interval at 6
 /// bpm.
 const FIRST_QRS: u32 = 11 * HZ;
@@ -158,7 +158,9 @@ impl BeatTracker {
 
     /// Sets the minimum beat height from this patient's recent beats.
     pub(super) fn trust_heights(&mut self) {
-        self.floor = (octile(&self.heights, 4) * 2 / 3).clamp(MIN_BEAT_HEIGHT, MAX_FLOOR);
+        // The last part of the rise is slow, so that a short run of large beats cannot lock out small normal ones.
+        let most = (self.floor + 1).clamp(P_WAVE * 3 / 4, MAX_FLOOR);
+        self.floor = (octile(&self.heights, 4) / 2).clamp(MIN_BEAT_HEIGHT, most);
     }
 
     pub(super) const fn lower_floor(&mut self) {
@@ -296,6 +298,8 @@ impl BeatTracker {
             // Treat the earlier, smaller peaks as P waves, and set the minimum beat height to exclude them.
             self.floor = (i32::from(highest) / 3).min(P_WAVE);
         }
+        // Leave a margin below the learnt beats, or only the highest of them would be accepted.
+        self.floor = self.floor.min((i32::from(highest) / 2).max(MIN_BEAT_HEIGHT));
         for second in 0..LEARNING_TICKS / HZ {
             let of_second = |peak: &&Peak| {
                 peak.middle.wrapping_sub(started) % LEARNING_TICKS / HZ == second
@@ -352,8 +356,7 @@ impl BeatTracker {
             flank: usual(&self.flanks, &self.other_flanks),
             interval: if interval == 0 { FIRST_INTERVAL } else { interval },
             disturbance: self.disturbance(signal),
-            // Accept beats down to 3/4 of the minimum height that is required for learning thresholds.
-            floor: (self.floor * 3 / 4).max(MIN_BEAT_HEIGHT),
+            floor: self.floor,
         }
     }
 

@@ -306,6 +306,17 @@ fn detector_relearns_after_tenfold_amplitude_drop() {
 }
 
 #[test]
+fn small_beats_are_found_after_large_ones() {
+    for (percent, seconds) in [(30, 10), (40, 120)] {
+        let (mut ecg, scaled) =
+            (Ecg::new(250).unwrap(), |by| synthetic::ecg(60.0, 250).map(move |sample| sample * by / 100));
+        assert!(rate_after(&mut ecg, 30, scaled(percent)).is_ok());
+        assert!(rate_after(&mut ecg, seconds, scaled(200)).is_ok());
+        assert!(rate_after(&mut ecg, 30, scaled(percent)).is_ok(), "{percent} %");
+    }
+}
+
+#[test]
 fn flat_ecg_reports_lead_off_not_stale_rate() {
     for level in [0, -300, i32::MAX, i32::MIN] {
         let mut ecg = Ecg::new(360).unwrap();
