@@ -17,7 +17,7 @@ const GAP: Duration = Duration::from_millis(1_750);
 const OVERLAP: Duration = Duration::from_secs(60);
 /// A backlog is complete when nothing has been added for this long.
 const IDLE: Duration = Duration::from_secs(5);
-/// For this long, a suspended episode is not replaced by another.
+/// For this long, a suspended episode is not replaced by one in the newer readings.
 const SUSPENDED_FOR: Duration = Duration::from_secs(120);
 /// Readings that are at most this far apart, or within the device's age limit, form a series.
 const SERIES_GAP: Duration = Duration::from_secs(45);
@@ -111,7 +111,7 @@ impl MeasurementTracks {
             && self.is_idle(now)
             && self.late.as_ref().and_then(|late| late.reported) < newest
         {
-            self.suspend_late(now);
+            self.suspend_late(timing);
             // Start the late track from the live track's state, because the backlog continues where the live data
             // stopped.
             self.late.insert(Box::new(self.live)).is_isolated = false;
@@ -142,7 +142,7 @@ impl MeasurementTracks {
         }
         self.late_arrival = Some(now);
         if self.late.as_ref().and_then(|late| late.reported).is_some_and(|last| at.since(last) > limit) {
-            self.suspend_late(now);
+            self.suspend_late(timing);
         }
         let late = self.late.get_or_insert_default();
         if late.reported.is_some_and(|last| last.since(at) > JITTER) {
@@ -157,9 +157,18 @@ impl MeasurementTracks {
     }
 
     /// Saves an episode in the late track, because its backlog may continue after the newer readings.
-    fn suspend_late(&mut self, now: At) {
+    fn suspend_late(&mut self, Timing { at, now, .. }: Timing) {
+        // The late track holds the backlog's progress if it is nearer to the saved episode than to the newer reading.
+        let is_progress = |late: &Track, saved: &Track| {
+            late.reported
+                .zip(saved.reported)
+                .is_some_and(|(late, saved)| late.distance(saved) < late.distance(at))
+        };
         if let Some(late) = self.late.as_deref().filter(|late| !late.is_calm())
-            && self.suspended.as_ref().is_none_or(|saved| now.since(saved.1) > SUSPENDED_FOR)
+            && self
+                .suspended
+                .as_ref()
+                .is_none_or(|saved| now.since(saved.1) > SUSPENDED_FOR || is_progress(late, &saved.0))
         {
             self.suspended = Some(Box::new((*late, now)));
         }
@@ -215,7 +224,11 @@ mod tests {
                     Timing { at: At(at * 1_000), now: At(now * 1_000), limit: Duration::from_secs(12) };
                 tracks.add(Some(reading), timing, Delays([Duration::from_secs(30); 3]))
             };
-            let found = (0..40).find_map(|second| {
+            // An earlier episode ends in a gap.
+            add(low, -100, 999);
+            (-40..0).for_each(|at| _ = add(Reading::NORMAL, at, 999));
+            add(low, 0, 999);
+            let found = (1..40).find_map(|second| {
                 let now = 1_000 + second * pause;
                 add(Reading::NORMAL, now - age, now);
                 add(low, second, now)

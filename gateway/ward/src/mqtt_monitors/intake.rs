@@ -164,8 +164,9 @@ impl MqttService<'_> {
             let hospital = &mut *self.hospital();
             let Ok((device, session)) = self.session_for(hospital, opened) else { continue };
             session.base_transit_ms = opened.transit_ms();
+            let values = opened.vitals.values;
             if session.retain_newest(opened) {
-                let report = self.report(device, session, opened, source, score::of(&opened.vitals.values));
+                let report = self.report(device, session, opened, source, score::of(&values));
                 session.feed.preview(report);
             }
         }
@@ -264,7 +265,13 @@ impl MqttService<'_> {
         source: &Source,
         score: Option<Score>,
     ) -> Report {
-        device.heard.last = Some((opened.bed.clone(), self.ward.now().wall));
+        let later = device
+            .heard
+            .last
+            .as_ref()
+            .map(|(_, at)| *at)
+            .filter(|at| (opened.arrived..=self.ward.now().wall).contains(at));
+        device.heard.last = Some((opened.bed.clone(), later.unwrap_or(opened.arrived)));
         session.heard = self.ward.now().mono;
         session.is_undated = opened.dated().is_none();
         let method = if opened.is_protected() { Method::MONITOR } else { Method::INSECURE_LINK };
