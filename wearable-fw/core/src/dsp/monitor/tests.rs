@@ -359,7 +359,7 @@ proptest! {
     }
 }
 
-/// Returns the heart rate five times a second, with 2.5 s of an artefact added from sample `start` and 45 s after it.
+/// Returns the heart rate after each sample, with 2.5 s of an artefact added from sample `start` and 45 s after it.
 fn rates_around_artefact(
     bpm: u16,
     phase: usize,
@@ -372,9 +372,9 @@ fn rates_around_artefact(
     let read = |(at, sample)| {
         let is_disturbed = (start..start + 615).contains(&at);
         monitor.push_ecg(sample + if is_disturbed { artefact.next().unwrap() } else { 0 });
-        (at % 49 == 0).then(|| monitor.readings().heart_rate.map(|rate| rate.value.tenths()))
+        monitor.readings().heart_rate.map(|rate| rate.value.tenths())
     };
-    ecg.enumerate().filter_map(read).collect()
+    ecg.enumerate().map(read).collect()
 }
 
 #[test]
@@ -391,9 +391,12 @@ fn artefact_neither_halves_the_heart_rate_nor_hides_bradycardia() {
                 for (kind, artefact) in artefacts.into_iter().enumerate() {
                     let rates = rates_around_artefact(bpm, phase, start, artefact);
                     let case = (bpm, phase, start, microvolt, kind);
-                    assert!(rates.iter().flatten().all(|tenths| *tenths >= bpm * 5), "{case:?}: {rates:?}");
-                    let mut last = rates.iter().rev().take(20).flatten();
-                    assert!(last.any(|tenths| tenths.abs_diff(bpm * 10) < 30), "{case:?}: {rates:?}");
+                    assert!(rates.iter().flatten().all(|tenths| *tenths >= bpm * 5), "{case:?}");
+
+                    let is_right =
+                        |rate: &Result<u16, _>| rate.is_ok_and(|tenths| tenths.abs_diff(bpm * 10) < 30);
+                    assert!(rates.iter().rev().take(980).any(is_right), "{case:?}");
+                    assert!(bpm != 80 || rates[start + 8099..].iter().all(is_right), "{case:?}");
                 }
             }
         }
