@@ -14,9 +14,9 @@ mod tests;
 use super::filter::Ring;
 use super::variability::{Tachogram, Variability};
 use super::{Measurement, Method, Quality, Rate, Reading, Reason, UnsupportedRate};
-use beat_tracker::{BeatTracker, ONE};
+use beat_tracker::{BeatTracker, MAX_FLOOR, ONE};
 pub(super) use signal::HZ;
-use signal::{Peak, Signal, TIME_FRACTION_BITS};
+use signal::{MIN_BEAT_HEIGHT, Peak, Signal, TIME_FRACTION_BITS};
 
 /// Input limit, +-1 V in microvolt: beyond the input range of any ECG front end, and far from overflow.
 const LIMIT: i32 = 1_000_000;
@@ -27,6 +27,8 @@ const FLAT_SECONDS: u8 = 2;
 /// After this many seconds of ECG lead off, assume that the electrodes may have been moved to another position or
 /// patient.
 const REAPPLIED_SECONDS: u16 = 60;
+/// A shorter lead off, as when the patient collapses, keeps the minimum beat height so that P waves stay excluded.
+const BRIEF_LEAD_OFF_SECONDS: u16 = 5;
 /// A second of ECG is clipped if more than `1 / RAILED` of its samples are at the input limit, which is longer than any
 /// QRS.
 const RAILED: u16 = 8;
@@ -66,6 +68,8 @@ const STEADY_QUALITY: i32 = 60;
 const NO_BEAT_SECONDS: u32 = 4;
 /// After this many seconds without a beat, the thresholds are relearnt if they are rejecting possible beats.
 const RELEARN_SECONDS: u32 = 6;
+/// For this many ticks after start-up, the thresholds may have been learnt from the artefact of attaching the electrodes.
+const START_UP: u32 = 22 * HZ;
 /// Minimum signal quality, in percent, for trusting beats and the heart rate.
 const TRUSTED: u8 = 50;
 /// The log-odds margin, in 1/256 octave, at which a beat decision counts as certain.
@@ -212,7 +216,7 @@ impl Ecg {
     /// Lowers the minimum beat height if the patient has a pulse but no beat was detected for a long time.
     pub(super) fn compare_with_pulse(&mut self, has_pulse: impl FnOnce() -> bool) {
         if self.ticks_without_beat() > PULSE_OUTLASTS && has_pulse() {
-            self.chain.lower_floor();
+            self.chain.set_floor(MIN_BEAT_HEIGHT);
         }
     }
 
@@ -228,15 +232,22 @@ impl Ecg {
             return None;
         }
         if self.lost > 0 {
+            let is_brief = self.lost < BRIEF_LEAD_OFF_SECONDS * self.rate_hz;
+            let floor = if is_brief { self.chain.floor() } else { MIN_BEAT_HEIGHT };
             self.relearn();
+            self.chain.set_floor(floor);
         }
         if !self.signal.push(sample) {
             return None;
         }
+        let now = self.signal.now();
         if let Some(peak) = self.signal.peak() {
             self.chain.add(peak, &self.signal);
+            // This peak may be a QRS even if it is rejected, so the signal is not calm enough to report asystole.
+            if now < START_UP && i32::from(peak.height) > MAX_FLOOR.max(self.chain.floor()) {
+                self.calm_seconds = self.calm_seconds.min(1);
+            }
         }
-        let now = self.signal.now();
         if now.is_multiple_of(HZ) {
             let beating = self.chain.is_beating(now);
             self.signal
@@ -253,6 +264,9 @@ impl Ecg {
             && now.wrapping_sub(self.started) > RELEARN_SECONDS * HZ
         {
             self.chain.relearn();
+            if now < START_UP {
+                self.chain.forget_likeness();
+            }
             self.started = now;
             // Only the first such gap is doubtful. In complete heart block, P waves cause relearning in every gap.
             if self
@@ -299,7 +313,7 @@ impl Ecg {
         }
         self.was_rested = core::mem::take(&mut self.rested) && !missed;
         if trusted {
-            self.chain.trust_heights();
+            self.chain.trust_heights(&self.signal, peak.middle);
         }
         // Electrode movement is never this regular, so the baseline swing comes from fast or wide complexes.
         let steady = self.calm_seconds == 0 && self.is_steady();

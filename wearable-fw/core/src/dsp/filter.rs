@@ -33,9 +33,8 @@ impl<const N: usize> Ring<N> {
     }
 
     pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = i32> + Clone {
-        let (tail, head) =
-            self.values[..self.len.into()].split_at(if self.is_full() { self.next.into() } else { 0 });
-        head.iter().chain(tail).copied()
+        let end = usize::from(self.next) + N;
+        (end - usize::from(self.len)..end).map(|at| self.values[at % N])
     }
 }
 

@@ -37,14 +37,18 @@ const FASTEST: u32 = 16;
 const FAST_RUN: i32 = 6 * ONE;
 /// Height of a tall P wave (0.25 mV), or of a narrow QRS of about 0.3 mV.
 const P_WAVE: i32 = 96;
-/// The limit on the minimum beat height, just above a P wave of 0.3 mV.
-const MAX_FLOOR: i32 = 108;
+/// The limit on the minimum beat height, just above a P wave of 0.3 mV, unless the patient's P waves are taller.
+pub(super) const MAX_FLOOR: i32 = 108;
+/// Just above a P wave of 0.6 mV.
+const TALLEST_P_WAVE: i32 = 230;
+/// At shorter beat intervals (120 bpm), the previous T wave covers the P wave.
+const P_WAVE_VISIBLE: i32 = 50;
 /// After start-up, wait this long for a QRS before accepting peaks as small as P waves. It exceeds one interval at 6
 /// bpm.
 const FIRST_QRS: u32 = 11 * HZ;
-/// At beat intervals of this many ticks or more (29 bpm), small peaks between beats are P waves rather than missed
+/// At beat intervals of this many ticks or more (40 bpm), small peaks between beats are P waves rather than missed
 /// beats.
-const BLOCKED: i32 = 205;
+const BLOCKED: i32 = 150;
 /// The maximum time from a beat to the end of its T wave, in ticks.
 const T_WAVE: u32 = 60;
 /// The maximum distance in ticks between a QRS complex and its P or T wave (360 ms, after Pan and Tompkins).
@@ -92,13 +96,15 @@ pub(super) struct BeatTracker {
     count: usize,
     /// Minimum beat height. It survives relearning, so that P waves without a QRS never produce a heart rate.
     floor: i32,
+    /// A height just above this patient's P waves.
+    p_wave: i32,
     last: Option<Peak>,
     heights: Ring<8>,
     flanks: Ring<8>,
     amplitudes: Ring<8>,
     other_heights: Ring<8>,
     other_flanks: Ring<8>,
-    intervals: Ring<16>,
+    intervals: Ring<8>,
     /// The score margins of recent beat decisions.
     margins: Ring<16>,
     /// Template correlation of recent beats (at most 127). A rejected possible beat adds 0, so that a rate that skips
@@ -136,6 +142,7 @@ impl BeatTracker {
             likeness: Ring::new(),
             skipped: 0,
             floor: MIN_BEAT_HEIGHT,
+            p_wave: MIN_BEAT_HEIGHT,
             missed: false,
             shapes: Templates::new(),
         }
@@ -147,8 +154,14 @@ impl BeatTracker {
             amplitudes: self.amplitudes.clone(),
             likeness: self.likeness.clone(),
             floor: self.floor,
+            p_wave: self.p_wave,
             ..Self::new()
         };
+    }
+
+    /// Discards the similarity of earlier beats, so that new ones are trusted sooner.
+    pub(super) const fn forget_likeness(&mut self) {
+        self.likeness = Ring::new();
     }
 
     /// Whether relearning could find beats that the current thresholds reject.
@@ -156,15 +169,25 @@ impl BeatTracker {
         self.missed
     }
 
-    /// Sets the minimum beat height from this patient's recent beats.
-    pub(super) fn trust_heights(&mut self) {
+    /// Sets the minimum beat height from the recent beats and the P wave of the trusted beat at `middle`.
+    pub(super) fn trust_heights(&mut self, signal: &Signal, middle: u32) {
+        let height = octile(&self.heights, 4);
+        // Slow beats may be an escape rhythm, whose P waves are elsewhere.
+        if (P_WAVE_VISIBLE..BLOCKED).contains(&octile(&self.intervals, 4)) {
+            self.p_wave += (2 * signal.slope_before(middle) - self.p_wave).clamp(-2, 2);
+        }
+        self.p_wave = self.p_wave.min(height * 3 / 4).clamp(MIN_BEAT_HEIGHT, TALLEST_P_WAVE);
         // The last part of the rise is slow, so that a short run of large beats cannot lock out small normal ones.
         let most = (self.floor + 1).clamp(P_WAVE * 3 / 4, MAX_FLOOR);
-        self.floor = (octile(&self.heights, 4) / 2).clamp(MIN_BEAT_HEIGHT, most);
+        self.floor = (height / 2).min(most).max(self.p_wave);
     }
 
-    pub(super) const fn lower_floor(&mut self) {
-        self.floor = MIN_BEAT_HEIGHT;
+    pub(super) const fn floor(&self) -> i32 {
+        self.floor
+    }
+
+    pub(super) const fn set_floor(&mut self, height: i32) {
+        (self.floor, self.p_wave) = (height, height);
     }
 
     /// Whether a peak as high as a beat occurred in the last second.
@@ -212,7 +235,7 @@ impl BeatTracker {
             if now.wrapping_sub(started) < LEARNING_TICKS {
                 return None;
             }
-            self.learn_heights(started, if now < FIRST_QRS { P_WAVE } else { self.floor });
+            self.learn_heights(started, self.floor.max(if now < FIRST_QRS { P_WAVE } else { 0 }));
         }
         while self.count > 0 && now.wrapping_sub(self.pending[0].middle) >= DECISION_DELAY {
             let peak = self.pending[0];
@@ -280,9 +303,8 @@ impl BeatTracker {
         let hides =
             |other: &Peak| other.height > peak.height && other.middle.abs_diff(peak.middle) < NEIGHBOUR;
         // In heart block, P waves stand alone between slow beats.
-        let is_p_wave =
-            i32::from(peak.height) < self.floor && !(1..BLOCKED).contains(&octile(&self.intervals, 4));
-        !is_p_wave
+        let is_blocked = !(1..BLOCKED).contains(&octile(&self.intervals, 4));
+        i32::from(peak.height) >= if is_blocked { self.floor } else { self.p_wave }
             && i32::from(peak.likeness) > MATCH_THRESHOLD
             && i32::from(peak.height) * OTHERS_PART > octile(&self.heights, 4)
             && !self.pending[..self.count].iter().chain(&self.last).any(hides)
@@ -299,7 +321,7 @@ impl BeatTracker {
             self.floor = (i32::from(highest) / 3).min(P_WAVE);
         }
         // Leave a margin below the learnt beats, or only the highest of them would be accepted.
-        self.floor = self.floor.min((i32::from(highest) / 2).max(MIN_BEAT_HEIGHT));
+        self.floor = self.floor.min(i32::from(highest) / 2).max(self.p_wave);
         for second in 0..LEARNING_TICKS / HZ {
             let of_second = |peak: &&Peak| {
                 peak.middle.wrapping_sub(started) % LEARNING_TICKS / HZ == second

@@ -183,6 +183,16 @@ impl Signal {
         self.band[(tick % HISTORY) as usize].into()
     }
 
+    /// Returns the steepest slope 140 to 320 ms before the beat at `middle`. This covers its P wave, but not a wide QRS.
+    pub(super) fn slope_before(&self, middle: u32) -> i32 {
+        let mut steepest = 0;
+        for age in 14..32 {
+            let tick = middle.wrapping_sub(age);
+            steepest = (self.band(tick) - self.band(tick.wrapping_sub(1))).abs().max(steepest);
+        }
+        steepest
+    }
+
     /// Whether the signal around `tick` is still in the history buffer.
     pub(super) const fn is_in_history(&self, tick: u32) -> bool {
         self.now.wrapping_sub(tick) < HISTORY - 16

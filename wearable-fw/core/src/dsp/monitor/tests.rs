@@ -1,6 +1,7 @@
 //! Tests of the monitor's invariants for any input, order and duration. [`faults`] covers degraded signals.
 
 mod faults;
+mod heart_block;
 
 use std::boxed::Box;
 use std::vec::Vec;
@@ -397,33 +398,7 @@ fn artefact_neither_halves_the_heart_rate_nor_hides_bradycardia() {
                         |rate: &Result<u16, _>| rate.is_ok_and(|tenths| tenths.abs_diff(bpm * 10) < 30);
                     assert!(rates.iter().rev().take(980).any(is_right), "{case:?}");
                     assert!(bpm != 80 || rates[start + 8099..].iter().all(is_right), "{case:?}");
-                }
-            }
-        }
-    }
-}
-
-#[test]
-fn tall_p_waves_do_not_hide_heart_block_without_a_finger_sensor() {
-    let bell = |time: f64, centre: f64, width: f64| (-((time - centre) / width).powi(2)).exp();
-    for (p_wave, qrs) in [(150.0, 600.0), (200.0, 600.0), (250.0, 600.0), (300.0, 1000.0)] {
-        // After 40 s at 75 /min, the atria continue and the ventricles beat at this interval.
-        for escape in [1.7, 2.0, 3.5, 5.0, 99.0] {
-            let mut monitor = Monitor::new(RATES, Calibration::V1).unwrap();
-            for (at, noise) in (0..100 * RATES.ecg_hz).zip(synthetic::noise(1, 15)) {
-                let time = f64::from(at) / f64::from(RATES.ecg_hz);
-                let since = if time < 40.0 { time % 0.8 } else { (time - 40.0) % escape };
-                let ventricles = qrs * (bell(since, 0.25, 0.02) + bell(since, 0.5, 0.06) / 4.0);
-                monitor
-                    .push_ecg(noise + synthetic::integer(ventricles + p_wave * bell(time % 0.8, 0.09, 0.03)));
-                if time >= 52.0 && at % RATES.ecg_hz == 0 {
-                    let (Readings { heart_rate, rhythm, .. }, case) =
-                        (monitor.readings(), (p_wave, qrs, escape, time));
-                    assert!(
-                        !heart_rate.is_ok_and(|rate| rate.value.tenths() > 400),
-                        "{case:?}: {heart_rate:?}"
-                    );
-                    assert!(escape < 99.0 || rhythm == Ok(Rhythm::Asystole), "{case:?}: {rhythm:?}");
+                    assert!(bpm != 80 || !rates.contains(&Err(Reason::NoBeat)), "{case:?}");
                 }
             }
         }
