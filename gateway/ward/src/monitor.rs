@@ -52,7 +52,7 @@ impl MonitoringService<'_> {
     /// Runs reminders and expiry, and checks unread emergencies and the gateway's own storage, backlog and clock.
     fn check_ward(self) {
         let is_stuck = *self.ward.store.health().borrow() != StoreHealth::Ok;
-        let has_backlog = self.ward.mqtt().hospital().backlog.exists(self.ward.now().mono);
+        let backlog = self.ward.mqtt().hospital().backlog.priority(self.ward.now().mono);
         self.ward.with_alarms(|state, now| {
             if state.sessions.is_inactive() {
                 return;
@@ -60,7 +60,7 @@ impl MonitoringService<'_> {
             let unread = state.broadcasts.unread_emergencies(&state.directory, now);
             let (monitor, cx) = state.split();
             monitor.check_broadcasts(&unread, now);
-            monitor.check_mqtt_backlog(has_backlog, now);
+            monitor.check_mqtt_backlog(backlog, now);
             monitor.tick(cx, is_stuck, now);
             state.devices.collect_ecgs(&state.sessions, &mut state.journal, now);
         });

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use alarms::Priority;
 use protocol::time::Monotonic;
 
 /// The time in the queue that counts as a backlog.
@@ -13,6 +14,8 @@ const MAX_PAUSE: Duration = Duration::from_secs(2);
 const SLOWEST_BATCH: Duration = Duration::from_secs(60);
 /// How long an overload counts after its last report. A congested connection is reported about every 15 s.
 const OVERLOAD_HOLD: Duration = Duration::from_secs(20);
+/// An overload that lasts this long may be hiding a patient's high-priority alarm. The alarm's own delay is added.
+const LASTING_OVERLOAD: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
 pub(crate) struct Backlog {
@@ -22,7 +25,8 @@ pub(crate) struct Backlog {
     pace: Duration,
     /// When the last delayed batch finished. A prompt batch does not clear it, because it may be from another broker.
     last_delayed: Option<Monotonic>,
-    last_overloaded: Option<Monotonic>,
+    /// The first and the latest report of the most recent overload.
+    overload: Option<(Monotonic, Monotonic)>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -52,17 +56,27 @@ impl Backlog {
     }
 
     /// Records that even the live preview cannot keep up.
-    pub(super) const fn report_overload(&mut self, now: Monotonic) {
-        self.last_overloaded = Some(now);
+    pub(super) fn report_overload(&mut self, now: Monotonic) {
+        self.overload = Some((self.overloaded_since(now).unwrap_or(now), now));
+    }
+
+    fn overloaded_since(&self, now: Monotonic) -> Option<Monotonic> {
+        self.overload.filter(|(_, last)| now.since(*last) < OVERLOAD_HOLD).map(|(first, _)| first)
     }
 
     fn is_storing_late(&self, now: Monotonic) -> bool {
         self.storing.is_some_and(|batch| batch.is_delayed || now.since(batch.since) >= MAX_DELAY)
     }
 
-    pub(crate) fn exists(&self, now: Monotonic) -> bool {
+    /// The priority of the backlog's alarm, or `None` if there is no backlog.
+    pub(crate) fn priority(&self, now: Monotonic) -> Option<Priority> {
+        let is_lasting = self.overloaded_since(now).is_some_and(|first| now.since(first) >= LASTING_OVERLOAD);
+        self.exists(now).then_some(if is_lasting { Priority::High } else { Priority::Medium })
+    }
+
+    fn exists(&self, now: Monotonic) -> bool {
         self.is_storing_late(now)
-            || self.last_overloaded.is_some_and(|at| now.since(at) < OVERLOAD_HOLD)
+            || self.overloaded_since(now).is_some()
             || self.last_delayed.is_some_and(|at| now.since(at) <= MAX_DELAY + self.pace)
     }
 }
@@ -80,6 +94,18 @@ mod tests {
             backlog.exists(now)
         });
         assert_eq!(found, [false, false, true]);
+    }
+
+    #[test]
+    fn separate_brief_overloads_stay_at_medium_priority() {
+        let mut backlog = Backlog::default();
+        for second in 0..100 {
+            let now = Monotonic(second * 1_000);
+            if second % 25 == 0 {
+                backlog.report_overload(now);
+            }
+            assert_eq!(backlog.priority(now), (second % 25 < 20).then_some(Priority::Medium), "{second} s");
+        }
     }
 
     #[test]

@@ -75,6 +75,8 @@ async fn overtaken_preview_alarms_only_for_signs_without_a_later_value() {
             preview(0, &[72.0, 97.0]).await;
             if second == 50 {
                 preview(age, &[72.0, 60.0, 60.0, 30.0]).await;
+                let seen = ward.mqtt().hospital().devices[&bed.device].heard.last.clone();
+                assert_eq!(seen.unwrap().1, ward.now().wall, "the last-seen time does not go back");
             }
             ward.monitoring().check_all();
         }
@@ -98,11 +100,13 @@ fn calls_about_backlog(ward: &Ward) -> bool {
 }
 
 #[tokio::test]
-async fn repeated_overload_calls_staff_even_if_no_reading_gets_through() {
+async fn repeated_overload_calls_staff_urgently_even_if_no_reading_gets_through() {
     let clinic = fixtures::Clinic::new().await;
-    for second in 0..60 {
+    for second in 0..70 {
         clinic.ward.mqtt().preview_messages(&[], &source(), second % 16 == 0).await;
         assert_eq!(calls_about_backlog(&clinic.ward), second >= 30, "{second} s");
+        let priority = clinic.ward.monitoring().alarms().first().map(|alarm| alarm.priority);
+        assert_eq!(priority == Some(::alarms::Priority::High), second >= 60, "{second} s");
         clinic.wait_without_disk(1);
     }
 }

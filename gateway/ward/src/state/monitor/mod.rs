@@ -201,8 +201,8 @@ impl Monitor {
         self.alarms.find(None, Condition::Clock, low(is_wrong), now);
     }
 
-    pub(crate) fn check_mqtt_backlog(&mut self, exists: bool, now: Now) {
-        self.alarms.find(None, Condition::MqttBacklog, exists.then(|| Finding::of(Priority::Medium)), now);
+    pub(crate) fn check_mqtt_backlog(&mut self, priority: Option<Priority>, now: Now) {
+        self.alarms.find(None, Condition::MqttBacklog, priority.map(Finding::of), now);
     }
 
     /// See [`Alarms::find_unread`].
