@@ -14,9 +14,9 @@ mod tests;
 use super::filter::Ring;
 use super::variability::{Tachogram, Variability};
 use super::{Measurement, Method, Quality, Rate, Reading, Reason, UnsupportedRate};
-use beat_tracker::{BeatTracker, MAX_FLOOR, ONE};
+use beat_tracker::{BeatTracker, ONE};
 pub(super) use signal::HZ;
-use signal::{MIN_BEAT_HEIGHT, Peak, Signal, TIME_FRACTION_BITS};
+use signal::{Peak, Signal, TIME_FRACTION_BITS};
 
 /// Input limit, +-1 V in microvolt: beyond the input range of any ECG front end, and far from overflow.
 const LIMIT: i32 = 1_000_000;
@@ -216,7 +216,7 @@ impl Ecg {
     /// Lowers the minimum beat height if the patient has a pulse but no beat was detected for a long time.
     pub(super) fn compare_with_pulse(&mut self, has_pulse: impl FnOnce() -> bool) {
         if self.ticks_without_beat() > PULSE_OUTLASTS && has_pulse() {
-            self.chain.set_floor(MIN_BEAT_HEIGHT);
+            self.chain.lower_floor();
         }
     }
 
@@ -233,9 +233,11 @@ impl Ecg {
         }
         if self.lost > 0 {
             let is_brief = self.lost < BRIEF_LEAD_OFF_SECONDS * self.rate_hz;
-            let floor = if is_brief { self.chain.floor() } else { MIN_BEAT_HEIGHT };
+            let floors = self.chain.floors();
             self.relearn();
-            self.chain.set_floor(floor);
+            if is_brief {
+                self.chain.set_floors(floors);
+            }
         }
         if !self.signal.push(sample) {
             return None;
@@ -244,7 +246,7 @@ impl Ecg {
         if let Some(peak) = self.signal.peak() {
             self.chain.add(peak, &self.signal);
             // This peak may be a QRS even if it is rejected, so the signal is not calm enough to report asystole.
-            if now < START_UP && i32::from(peak.height) > MAX_FLOOR.max(self.chain.floor()) {
+            if now < START_UP && self.chain.exceeds_p_wave(&peak) {
                 self.calm_seconds = self.calm_seconds.min(1);
             }
         }

@@ -38,7 +38,7 @@ const FAST_RUN: i32 = 6 * ONE;
 /// Height of a tall P wave (0.25 mV), or of a narrow QRS of about 0.3 mV.
 const P_WAVE: i32 = 96;
 /// The limit on the minimum beat height, just above a P wave of 0.3 mV, unless the patient's P waves are taller.
-pub(super) const MAX_FLOOR: i32 = 108;
+const MAX_FLOOR: i32 = 108;
 /// Just above a P wave of 0.6 mV.
 const TALLEST_P_WAVE: i32 = 230;
 /// At shorter beat intervals (120 bpm), the previous T wave covers the P wave.
@@ -182,12 +182,21 @@ impl BeatTracker {
         self.floor = (height / 2).min(most).max(self.p_wave);
     }
 
-    pub(super) const fn floor(&self) -> i32 {
-        self.floor
+    /// The minimum beat height, and the part of it that is due to the patient's P waves.
+    pub(super) const fn floors(&self) -> (i32, i32) {
+        (self.floor, self.p_wave)
     }
 
-    pub(super) const fn set_floor(&mut self, height: i32) {
-        (self.floor, self.p_wave) = (height, height);
+    pub(super) const fn set_floors(&mut self, floors: (i32, i32)) {
+        (self.floor, self.p_wave) = floors;
+    }
+
+    pub(super) const fn lower_floor(&mut self) {
+        self.set_floors((MIN_BEAT_HEIGHT, MIN_BEAT_HEIGHT));
+    }
+
+    pub(super) fn exceeds_p_wave(&self, peak: &Peak) -> bool {
+        i32::from(peak.height) > self.floor.max(MAX_FLOOR)
     }
 
     /// Whether a peak as high as a beat occurred in the last second.
@@ -318,7 +327,7 @@ impl BeatTracker {
         let Some(highest) = highest.filter(|highest| i32::from(*highest) >= floor) else { return };
         if core::mem::take(&mut self.missed) && floor == P_WAVE {
             // Treat the earlier, smaller peaks as P waves, and set the minimum beat height to exclude them.
-            self.floor = (i32::from(highest) / 3).min(P_WAVE);
+            self.floor = (i32::from(highest) / 3).min(P_WAVE).max(self.floor);
         }
         // Leave a margin below the learnt beats, or only the highest of them would be accepted.
         self.floor = self.floor.min(i32::from(highest) / 2).max(self.p_wave);
