@@ -174,9 +174,9 @@ impl BeatTracker {
         let height = octile(&self.heights, 4);
         // Slow beats may be an escape rhythm, whose P waves are elsewhere.
         if (P_WAVE_VISIBLE..BLOCKED).contains(&octile(&self.intervals, 4)) {
-            self.p_wave += (2 * signal.slope_before(middle) - self.p_wave).clamp(-2, 2);
+            self.p_wave += (signal.height_before(middle) * 5 / 4 - self.p_wave).clamp(-2, 2);
         }
-        self.p_wave = self.p_wave.min(height * 3 / 4).clamp(MIN_BEAT_HEIGHT, TALLEST_P_WAVE);
+        self.p_wave = self.p_wave.min(height * 5 / 8).clamp(MIN_BEAT_HEIGHT, TALLEST_P_WAVE);
         // The last part of the rise is slow, so that a short run of large beats cannot lock out small normal ones.
         let most = (self.floor + 1).clamp(P_WAVE * 3 / 4, MAX_FLOOR);
         self.floor = (height / 2).min(most).max(self.p_wave);

@@ -183,14 +183,15 @@ impl Signal {
         self.band[(tick % HISTORY) as usize].into()
     }
 
-    /// Returns the steepest slope 140 to 320 ms before the beat at `middle`. This covers its P wave, but not a wide QRS.
-    pub(super) fn slope_before(&self, middle: u32) -> i32 {
-        let mut steepest = 0;
-        for age in 14..32 {
+    /// Returns the greatest height 90 to 320 ms before the beat at `middle`, where its P wave is.
+    pub(super) fn height_before(&self, middle: u32) -> i32 {
+        let mut energy = Boxcar::<8>::new();
+        let mut height = energy.push(0);
+        for age in 9..32 {
             let tick = middle.wrapping_sub(age);
-            steepest = (self.band(tick) - self.band(tick.wrapping_sub(1))).abs().max(steepest);
+            height = energy.push(2 * (self.band(tick) - self.band(tick.wrapping_sub(1))).abs()).max(height);
         }
-        steepest
+        height
     }
 
     /// Whether the signal around `tick` is still in the history buffer.
