@@ -16,7 +16,7 @@ use super::variability::{Tachogram, Variability};
 use super::{Measurement, Method, Quality, Rate, Reading, Reason, UnsupportedRate};
 use beat_tracker::{BeatTracker, ONE};
 pub(super) use signal::HZ;
-use signal::{Peak, Signal, TIME_FRACTION_BITS};
+use signal::{MIN_BEAT_HEIGHT, Peak, Signal, TIME_FRACTION_BITS};
 
 /// Input limit, +-1 V in microvolt: beyond the input range of any ECG front end, and far from overflow.
 const LIMIT: i32 = 1_000_000;
@@ -133,6 +133,8 @@ pub struct Ecg {
     lost: u16,
     /// Whether the electrodes were off for at least [`REAPPLIED_SECONDS`] before this signal started.
     is_reapplied: bool,
+    /// Whether a learnt minimum beat height was kept over an interruption, which may have been the patient's collapse.
+    is_resumed: bool,
     /// Seconds since the electrodes last moved.
     calm_seconds: u8,
     /// Seconds since beats may have been hidden by clipping, a large artefact or thresholds that were too high.
@@ -176,6 +178,7 @@ impl Ecg {
             level: Level::default(),
             lost: 0,
             is_reapplied: false,
+            is_resumed: false,
             calm_seconds: 0,
             visible_seconds: u8::MAX,
             rested: false,
@@ -203,14 +206,21 @@ impl Ecg {
         self.electrodes = electrodes;
     }
 
-    /// Resets the detector, except for the electrode state and flat-signal tracking.
+    /// Resets the detector, except for the electrode state and flat-signal tracking. The minimum beat height is reset
+    /// only after a long lead off.
     pub(super) fn relearn(&mut self) {
+        let floors = self.chain.floors();
+        let is_resumed = self.lost / self.rate_hz < BRIEF_LEAD_OFF_SECONDS && floors.0 > MIN_BEAT_HEIGHT;
         *self = Self {
             electrodes: self.electrodes,
             level: self.level.clone(),
             is_reapplied: self.lost / self.rate_hz >= REAPPLIED_SECONDS,
+            is_resumed,
             ..Self::start(self.rate_hz)
         };
+        if is_resumed {
+            self.chain.set_floors(floors);
+        }
     }
 
     /// Lowers the minimum beat height if the patient has a pulse but no beat was detected for a long time.
@@ -232,12 +242,7 @@ impl Ecg {
             return None;
         }
         if self.lost > 0 {
-            let is_brief = self.lost < BRIEF_LEAD_OFF_SECONDS * self.rate_hz;
-            let floors = self.chain.floors();
             self.relearn();
-            if is_brief {
-                self.chain.set_floors(floors);
-            }
         }
         if !self.signal.push(sample) {
             return None;
@@ -246,7 +251,7 @@ impl Ecg {
         if let Some(peak) = self.signal.peak() {
             self.chain.add(peak, &self.signal);
             // This peak may be a QRS even if it is rejected, so the signal is not calm enough to report asystole.
-            if now < START_UP && self.chain.exceeds_p_wave(&peak) {
+            if now < START_UP && !self.is_resumed && self.chain.exceeds_p_wave(&peak) {
                 self.calm_seconds = self.calm_seconds.min(1);
             }
         }

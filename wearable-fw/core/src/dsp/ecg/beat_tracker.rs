@@ -173,7 +173,9 @@ impl BeatTracker {
     pub(super) fn trust_heights(&mut self, signal: &Signal, middle: u32) {
         let height = octile(&self.heights, 4);
         // Slow beats may be an escape rhythm, whose P waves are elsewhere.
-        if (P_WAVE_VISIBLE..BLOCKED).contains(&octile(&self.intervals, 4)) {
+        if (P_WAVE_VISIBLE..BLOCKED).contains(&octile(&self.intervals, 4))
+            && signal.is_in_history(middle.wrapping_sub(16))
+        {
             self.p_wave += (signal.height_before(middle) * 5 / 4 - self.p_wave).clamp(-2, 2);
         }
         self.p_wave = self.p_wave.min(height * 5 / 8).clamp(MIN_BEAT_HEIGHT, TALLEST_P_WAVE);

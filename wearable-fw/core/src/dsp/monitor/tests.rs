@@ -191,7 +191,7 @@ fn state_is_small_enough_for_the_board() {
     assert!(bytes < 9216, "{bytes}");
 }
 
-/// No state from before a stream stalls may affect later readings.
+/// Except for the minimum beat height, no state from before a stream stalls may affect later readings.
 #[test]
 fn stream_after_stall_matches_fresh_monitor() {
     for stream in ALL {
