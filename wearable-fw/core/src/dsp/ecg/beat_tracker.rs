@@ -173,6 +173,7 @@ impl BeatTracker {
     pub(super) fn trust_heights(&mut self, signal: &Signal, middle: u32) {
         let height = octile(&self.heights, 4);
         // Slow beats may be an escape rhythm, whose P waves are elsewhere.
+        // The P wave search reads 32 ticks back, which is 16 more than `is_in_history` allows for.
         if (P_WAVE_VISIBLE..BLOCKED).contains(&octile(&self.intervals, 4))
             && signal.is_in_history(middle.wrapping_sub(16))
         {
