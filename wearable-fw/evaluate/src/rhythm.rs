@@ -5,6 +5,8 @@
 
 mod bed;
 mod cases;
+#[cfg(test)]
+mod heart_block;
 mod measures;
 mod output;
 mod reference;

@@ -211,13 +211,11 @@ impl Ecg {
     pub(super) fn relearn(&mut self) {
         let floors = self.chain.floors();
         let is_resumed = self.lost / self.rate_hz < BRIEF_LEAD_OFF_SECONDS && floors.0 > MIN_BEAT_HEIGHT;
-        *self = Self {
-            electrodes: self.electrodes,
-            level: self.level.clone(),
-            is_reapplied: self.lost / self.rate_hz >= REAPPLIED_SECONDS,
-            is_resumed,
-            ..Self::start(self.rate_hz)
-        };
+        let is_reapplied = self.lost / self.rate_hz >= REAPPLIED_SECONDS;
+        let kept = (self.electrodes, self.level.clone(), is_reapplied, is_resumed);
+        // Struct update syntax would copy each field separately, which takes more flash.
+        *self = Self::start(self.rate_hz);
+        (self.electrodes, self.level, self.is_reapplied, self.is_resumed) = kept;
         if is_resumed {
             self.chain.set_floors(floors);
         }

@@ -56,7 +56,7 @@ fn spike(shape: &[f64], time: f64) -> f64 {
 }
 
 /// Nearly Gaussian white noise of 1 mV RMS: the sum of four uniform values from a hash.
-fn muscle_noise(seed: u64, time: f64) -> f64 {
+pub(super) fn muscle_noise(seed: u64, time: f64) -> f64 {
     let mix = |bits: u64| (bits ^ bits >> 31).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     let bits = mix(mix(mix(seed << 32 | (time * f64::from(HZ)).round() as u64)));
     let sum: f64 = (0..4).map(|part| f64::from((bits >> (16 * part)) as u16) / 65_536.0).sum();
@@ -75,20 +75,26 @@ fn read(list: &Path, case: &Case) -> impl Fn(f64) -> f64 {
     }
 }
 
-/// Plays the ECG `before`, then switches to `vf` at the onset. Each signal starts at its own time 0.
-fn play(before: impl Fn(f64) -> f64, vf: impl Fn(f64) -> f64, seconds: u32) -> bed::Log {
-    let (onset, samples) = (f64::from(ONSET), (seconds + 2) * HZ);
+/// Samples a function from time to millivolts.
+pub(super) fn record(ecg: impl Fn(f64) -> f64, seconds: u32) -> Recording {
+    let samples = (seconds + 2) * HZ;
     let mut file = format!(
         "vitalward-recording 1\ntitle: SIMULATED\norigin: PhysioNet\nlicence: ODC-By 1.0\nkind: ecg\n\
              rate-hz: {HZ}\nzero: 0\nstep: 1\nsamples: {samples}\n\n"
     )
     .into_bytes();
     for sample in 0..samples {
-        let time = f64::from(sample) / f64::from(HZ);
-        let microvolt = 1000.0 * if time < onset { before(time) } else { vf(time - onset) };
+        let microvolt = 1000.0 * ecg(f64::from(sample) / f64::from(HZ));
         file.extend_from_slice(&(microvolt as i16).to_le_bytes());
     }
-    bed::play(vec![Recording::parse(&file).unwrap()], &[(0, Body::Finger(false))], seconds).unwrap()
+    Recording::parse(&file).unwrap()
+}
+
+/// Plays the ECG `before`, then switches to `vf` at the onset. Each signal starts at its own time 0.
+fn play(before: impl Fn(f64) -> f64, vf: impl Fn(f64) -> f64, seconds: u32) -> bed::Log {
+    let onset = f64::from(ONSET);
+    let ecg = |time| if time < onset { before(time) } else { vf(time - onset) };
+    bed::play(vec![record(ecg, seconds)], &[(0, Body::Finger(false))], seconds).unwrap()
 }
 
 /// Seconds from the onset to the first medium- or high-priority alarm of any kind, or infinity if there is none.

@@ -173,6 +173,7 @@ impl Analysis {
         let tick = self.now.wrapping_sub(age);
         if self.ventricular.is_new(tick) && !self.oscillation.is_artefact() {
             let may_teach = is_trusted
+                && (!self.unconfirmed.is_in_doubt() || self.complexes.usual_slope().is_none())
                 && self.ventricular.finding(self.now).is_none()
                 && !self.circulation.has_stopped_for(STOPPED)
                 && !self.standstill.is_quiet_for(age + HZ / 2, &self.pulses);
@@ -185,7 +186,7 @@ impl Analysis {
             self.normal += if is_recognised { (is_trusted && ms >= FLUTTER_MS).into() } else { -1 };
             self.ventricular.push(tick, class, &self.pulses);
         }
-        self.unconfirmed.has_beat |= is_trusted || is_recognised;
+        self.unconfirmed.has_beat |= (is_trusted || is_recognised) && !self.complexes.is_diminished;
         // A sudden rise in rate lowers the beat detector's confidence, so also trust complexes with a normal shape.
         self.rates.push(ms, is_trusted || (is_recognised && ms < SLOWEST_MS), is_complete);
         self.rates.is_overloaded = self.overload.is_recent();

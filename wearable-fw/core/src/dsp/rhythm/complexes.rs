@@ -39,6 +39,8 @@ const SUPPORT: u8 = 24;
 const VENTRICULAR_DIVISOR: u8 = 32;
 /// The support score at which the dominant complex is used for classification.
 const ESTABLISHED: u8 = 4;
+/// The slope of a P wave of about 0.8 mV, in microvolts per tick. A steeper beat never counts as diminished.
+const STEEPEST_P_WAVE: u32 = 200;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Class {
@@ -66,6 +68,9 @@ pub(super) struct Complexes {
     support: u8,
     /// A wrapping count of ventricular beats.
     ventricular: u8,
+    /// Whether the last beat was smaller than the dominant complex and less than half as steep. It may have been a P wave
+    /// or an artefact during ventricular standstill.
+    pub(super) is_diminished: bool,
     /// The running mean of the beat intervals.
     interval_ms: u32,
     last: Shape,
@@ -95,6 +100,9 @@ impl Complexes {
             likeness >= NORMAL && 100 * shape.width < self.dominant.width * WIDEST && !is_bidirectional;
         let is_premature = 10 * interval_ms < 9 * self.interval_ms;
         let is_known = self.support >= ESTABLISHED;
+        self.is_diminished = is_known
+            && shape.steepest < (self.dominant.steepest / 2).min(STEEPEST_P_WAVE)
+            && shape.area() < self.dominant.area();
         let is_ventricular = if is_known {
             !is_alike
                 && 100 * shape.width >= self.dominant.width * WIDER
@@ -112,6 +120,7 @@ impl Complexes {
         if may_teach && (is_known || !is_ventricular) {
             self.interval_ms = (7 * self.interval_ms + interval_ms) / 8;
             if interval_ms >= CONFIRMED_MS
+                && !self.is_diminished
                 && matches!(class, Class::Normal | Class::Ventricular { repeats: true })
             {
                 self.confirmed = shape;
@@ -165,6 +174,10 @@ impl Shape {
             steepest = trace.slope(age).max(trace.slope(age + 1)).max(steepest);
         }
         Self { values, steepest, width: 5 * area / steepest }
+    }
+
+    const fn area(&self) -> u32 {
+        self.width * self.steepest
     }
 
     /// Returns the highest similarity to the trace near `middle`, and the age at which it occurs.

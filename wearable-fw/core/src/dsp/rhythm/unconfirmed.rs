@@ -16,7 +16,7 @@ const PULSE_LAG: u8 = 4;
 #[repr(align(4))] // Word alignment makes the code that copies this struct smaller.
 pub(super) struct Unconfirmed {
     seconds: u8,
-    /// Whether this second had a beat that was trusted or resembled the patient's own.
+    /// Whether this second had a beat that was trusted or resembled the patient's own, and was not diminished.
     pub(super) has_beat: bool,
     /// Whether the missing heartbeat is being reported. It stays set until the timer reaches zero, so that a brief
     /// recovery does not end the alarm.
@@ -26,6 +26,11 @@ pub(super) struct Unconfirmed {
 impl Unconfirmed {
     pub(super) fn push_pulse(&mut self) {
         (self.seconds, self.is_reported) = (self.seconds.min(PULSE_LAG), false);
+    }
+
+    /// Whether the timer has run further than a pulse would allow. The dominant complex must not change then.
+    pub(super) const fn is_in_doubt(self) -> bool {
+        self.seconds > PULSE_LAG + 1
     }
 
     /// Updates the no-beat timer at the end of each second.

@@ -101,7 +101,7 @@ fn ventricular_standstill_is_asystole_after_a_stalled_sample_stream() {
 fn artefacts_after_a_brief_lead_off_do_not_delay_asystole() {
     let artefact = |time| 3000.0 * bell(time, 1.0, 0.02) + 400.0 * bell(time % 1.3, 0.5, 0.02);
     let readings = block((150.0, 2000.0, 40.0), STANDSTILL, lead_off(1.0, artefact));
-    // Later, the detector relearns and cannot tell such regular artefacts from small beats.
+    // Later, the beat detector relearns and counts these artefacts. The `evaluate` crate tests the resulting alarms.
     for readings in readings.iter().skip(11).take(3) {
         assert_eq!(readings.rhythm, Ok(Rhythm::Asystole));
     }
