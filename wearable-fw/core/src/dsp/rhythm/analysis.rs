@@ -105,13 +105,9 @@ impl Analysis {
             // learnt as normal.
             let (complexes, unconfirmed) =
                 if ecg.is_reapplied() { Default::default() } else { (self.complexes, self.unconfirmed) };
-            *self = Self {
-                complexes,
-                unconfirmed,
-                pulses: self.pulses,
-                circulation: self.circulation,
-                ..Self::new()
-            };
+            let kept = (complexes, unconfirmed, self.pulses, self.circulation);
+            *self = Self::new(); // Struct update syntax takes more flash.
+            (self.complexes, self.unconfirmed, self.pulses, self.circulation) = kept;
         }
         self.now = self.now.wrapping_add(1);
         self.trace.push(tick.microvolt);

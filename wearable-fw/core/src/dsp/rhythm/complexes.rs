@@ -41,6 +41,9 @@ const VENTRICULAR_DIVISOR: u8 = 32;
 const ESTABLISHED: u8 = 4;
 /// The slope of a P wave of about 0.8 mV, in microvolts per tick. A steeper beat never counts as diminished.
 const STEEPEST_P_WAVE: u32 = 200;
+/// From this slope, a diminished beat must be below a third of the dominant slope. Real complexes can shrink to 40 %
+/// (MIT-BIH record 108).
+const SMALL_QRS: u32 = 168;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Class {
@@ -100,8 +103,9 @@ impl Complexes {
             likeness >= NORMAL && 100 * shape.width < self.dominant.width * WIDEST && !is_bidirectional;
         let is_premature = 10 * interval_ms < 9 * self.interval_ms;
         let is_known = self.support >= ESTABLISHED;
+        let divisor = if shape.steepest < SMALL_QRS { 2 } else { 3 };
         self.is_diminished = is_known
-            && shape.steepest < (self.dominant.steepest / 2).min(STEEPEST_P_WAVE)
+            && shape.steepest < (self.dominant.steepest / divisor).min(STEEPEST_P_WAVE)
             && shape.area() < self.dominant.area();
         let is_ventricular = if is_known {
             !is_alike
