@@ -18,7 +18,7 @@ use crate::{
 /// A sample with the times that another copy of the gateway recorded for it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct ForeignSample {
-    received: UnixMillis,
+    pub received: UnixMillis,
     switched_on: Option<SwitchedOn>,
     pub sample: Sample,
 }

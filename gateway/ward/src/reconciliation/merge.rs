@@ -151,19 +151,20 @@ impl FailoverService<'_> {
         self.import_patients(groups.iter().map(|(record, ..)| record.clone()).collect()).await?;
         // Use one transaction per device, so that the search for duplicates does not delay live data.
         for (record, device, samples) in groups {
-            let reported: Vec<_> = samples
-                .iter()
-                .map(|foreign| &foreign.sample)
-                .filter(|sample| sample.patient_origin().is_some())
-                .cloned()
-                .collect();
+            let mut reported: Vec<_> =
+                samples.iter().filter(|foreign| foreign.sample.patient_origin().is_some()).cloned().collect();
             let stored = self.ward.store.write(move |ledger| {
                 let patient = ledger.patient_with(&record.identity)?.ok_or(StoreError::UnknownClient)?;
-                Ok((ledger.import_samples(&patient, device, samples)?, patient))
+                Ok((ledger.import_samples(&patient, device, samples)?, ledger.exclusions(&patient)?, patient))
             });
-            let (count, patient) = stored.await?;
+            let (count, exclusions, patient) = stored.await?;
+            reported.retain(|one| {
+                !exclusions.cover(device, one.sample.taken.wall.unwrap_or(one.received), one.received)
+            });
             self.ward.with_monitor(|monitor, cx, now| {
-                for sample in reported.iter().filter(|_| cx.directory.contains(&patient)) {
+                for sample in
+                    reported.iter().map(|one| &one.sample).filter(|_| cx.directory.contains(&patient))
+                {
                     let input = crate::state::monitor::Incoming { device, patient: &patient, sample };
                     monitor.show_single(input, now);
                 }

@@ -423,3 +423,19 @@ async fn sign_outs_on_both_servers_apply_and_are_stored() {
     let stored = new.store.read(|view| view.sign_in_records()).await.unwrap();
     assert_eq!(serde_json::from_str::<Vec<Value>>(&stored[0].1).unwrap().len(), 2);
 }
+
+#[tokio::test]
+async fn merged_home_reading_is_shown_unless_it_is_marked_as_another_persons() {
+    let mut scene = Scene::silent().await;
+    scene.measure(0, &[(protocol::home::Field::Weight, 80)]).await;
+    let new = promote_copy(&scene).await;
+    scene.measure(0, &[(protocol::home::Field::Spo2, 80)]).await;
+    let merged_spots = async || {
+        reconcile(&scene.ward, &new).await;
+        beds(&new).await[0].monitoring.spot.len()
+    };
+    assert_eq!(merged_spots().await, 1);
+    new.pairing().revoke_wrong_patient("patient-app", Some(id("P001")), None, &by()).await.unwrap();
+    new.store.write(|ledger| ledger.update_fork(|fork| fork.cursor = 0)).await.unwrap();
+    assert_eq!(merged_spots().await, 0);
+}
