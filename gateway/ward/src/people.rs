@@ -544,10 +544,11 @@ pub(crate) fn revoke_all_clients(
         if client.standing == BindingState::Active {
             let step = Step::Revoked { client: Some(client.id.clone()), by: Some(by.clone()), lost: false };
             happened.push(JournalEvent::Pairing { step, kind: client.id.kind(), patient: patient.clone() });
-        }
-        if !matches!(client.standing, BindingState::Revoked(_)) {
             ledger.revoke(&client.id, now)?;
             gone.push(client.id);
+        } else if !matches!(client.standing, BindingState::Revoked(_)) {
+            // Until its pairing completes, the device may still monitor another patient.
+            ledger.drop_pending(&client.id)?;
         }
     }
     ledger.cancel_offers_for(patient, now)?;

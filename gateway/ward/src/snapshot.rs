@@ -118,7 +118,7 @@ impl OverviewService<'_> {
     }
 
     /// Returns these patients' bed views. `with_samples` adds each bed's latest raw sample. Pass at most [`BEDS_PER_LOCK`]
-    /// patients per call, so that the lock does not delay alarms.
+    /// patients per call, so that the lock does not delay alarms. Omits patients who have been discharged meanwhile.
     pub fn beds_of(
         self,
         paired: &PairedClients,
@@ -133,9 +133,14 @@ impl OverviewService<'_> {
                 paired.by_patient.get(patient).into_iter().flatten().filter_map(|at| paired.clients.get(*at));
             let clients: Vec<_> =
                 clients.filter(|one| !state.sessions.is_revoked(&one.id, one.key_id)).collect();
-            state.monitor.bed(state.context(), patient, &clients, with_samples, self.ward.now())
+            // Pairing connects a client before it loads the patient's record.
+            let is_present = state.directory.contains(patient)
+                || !state.devices.worn_by(patient).is_empty()
+                || state.sessions.get(&ClientId::Patient(patient.clone())).is_some();
+            is_present
+                .then(|| state.monitor.bed(state.context(), patient, &clients, with_samples, self.ward.now()))
         };
-        let mut beds: Vec<_> = BTreeSet::from_iter(patients).into_iter().map(bed).collect();
+        let mut beds: Vec<_> = BTreeSet::from_iter(patients).into_iter().filter_map(bed).collect();
         drop(state);
         beds.iter_mut().for_each(gateway_model::bed::resolve_tiles);
         beds

@@ -204,14 +204,15 @@ impl Ward {
             let dated = {
                 let mut state = self.state();
                 state.health.count_stored(appended.stored.len());
-                let (monitor, cx) = state.split();
-                // The adapter of any other source has already shown what counts as live.
-                let is_live = !cx.devices.only_sends(device);
-                is_live
-                    .then(|| {
-                        monitor.show(cx, Incoming { device, patient: &appended.patient, sample: newest }, now)
-                    })
-                    .flatten()
+                if state.devices.only_sends(device) {
+                    // The source's adapter has already shown what counts as live.
+                    None
+                } else if state.is_former_device(&appended.patient, device) {
+                    state.devices.date(device, newest, now)
+                } else {
+                    let (monitor, cx) = state.split();
+                    monitor.show(cx, Incoming { device, patient: &appended.patient, sample: newest }, now)
+                }
             };
             // Skip this without subscribers: formatting a sample costs more than storing it.
             if self.events.has_subscribers() {

@@ -261,7 +261,12 @@ impl SessionService<'_> {
             // Pairing also admits the patient in the store, so reload the patient's record.
             self.ward.admissions().refresh(&patient).await.map_err(|_| Fault::LocalStorage)?;
             if let ClientId::Wearable(device) = client {
-                self.ward.with_alarms(|state, now| state.assign_source(&patient, device, name, now));
+                self.ward.with_alarms(|state, now| {
+                    // Staff may have revoked the device during the reload.
+                    if state.sessions.get(&client).is_some_and(|session| session.patient == patient) {
+                        state.assign_source(&patient, device, name, now);
+                    }
+                });
             }
         }
         self.ward.publish(came(patient.clone()));

@@ -112,6 +112,16 @@ impl State {
         (monitor, Context { directory, sessions, phones, clocks, devices, messaging })
     }
 
+    /// Whether a device no longer monitors this patient. Its connection and its pending commits learn of that later, and
+    /// may deliver another person's sample in the meantime.
+    pub(crate) fn is_former_device(&self, patient: &PatientId, device: DeviceId) -> bool {
+        self.devices.was_taken_from(patient, device)
+            && self
+                .sessions
+                .get(&ClientId::Wearable(device))
+                .is_none_or(|session| session.patient != *patient)
+    }
+
     /// Displays and evaluates samples. `worn` is when the patient began wearing the device. `is_live` marks samples
     /// sent ahead of a backlog.
     pub(crate) fn receive(
@@ -123,13 +133,7 @@ impl State {
         is_live: bool,
         now: Now,
     ) {
-        // A connection learns of its revocation later, and may pass on another person's sample in the meantime.
-        if self.devices.was_taken_from(patient, device)
-            && self
-                .sessions
-                .get(&ClientId::Wearable(device))
-                .is_none_or(|session| session.patient != *patient)
-        {
+        if self.is_former_device(patient, device) {
             return;
         }
         self.devices.entry(device, now.mono).upload(samples, is_live, now.mono);
@@ -211,7 +215,12 @@ impl State {
         let record = self.directory.remove(patient);
         let (monitor, cx) = self.split();
         monitor.discharge(cx, patient, record, by, now);
-        clients.iter().for_each(|client| self.expel(client));
+        for client in clients {
+            self.expel(client);
+            if let ClientId::Wearable(device) = client {
+                self.unassign_source(patient, *device, None, now);
+            }
+        }
     }
 
     /// Revokes, disconnects and unassigns a client in one step. A disconnected device that was still assigned would

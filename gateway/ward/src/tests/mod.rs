@@ -9,6 +9,7 @@ mod guarantees;
 mod help;
 mod hl7;
 mod hospital;
+mod in_flight;
 mod inputs;
 mod legacy;
 mod liveness;

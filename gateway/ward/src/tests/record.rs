@@ -30,7 +30,11 @@ fn round(respiration: f64, pulse: f64, systolic: f64) -> Observation {
     }
 }
 
-async fn observe(ward: &Ward, observation: Observation, minutes_ago: u64) -> Result<News2View, PeopleError> {
+pub(super) async fn observe(
+    ward: &Ward,
+    observation: Observation,
+    minutes_ago: u64,
+) -> Result<News2View, PeopleError> {
     let at = (minutes_ago > 0).then(|| UnixMillis(ward.now().wall.0 - minutes_ago * 60_000));
     ward.observations().record_observation(&id("P001"), observation, at, None, &by()).await
 }

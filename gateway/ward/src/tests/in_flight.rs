@@ -1,0 +1,115 @@
+//! Tests of samples, pairings and screen updates that are in flight when staff revoke a device or discharge its patient.
+
+use std::{future::poll_fn, pin::pin, task::Poll};
+
+use gateway_model::{observation::Observation, person::Details};
+
+use super::{
+    alarms::{BODY, Bed, HEART},
+    people::{admit_patient, beds, id},
+    *,
+};
+use crate::fixtures::{DEVICE, by, connection_at, hold_disk, pair_for, verified_login};
+
+/// Runs `change` while a heart rate of 178 is being stored, and checks that the reading no longer counts.
+async fn assert_reading_is_removed_by(change: impl AsyncFnOnce(&Ward)) {
+    let (mut bed, patient) = (Bed::new().await, id("P001"));
+    bed.wait(60);
+    let (samples, ward) = (vec![bed.sample(0, &[(HEART, Ok(178))])], &bed.ward);
+    let batch = VitalsBatch { previous: [0; 32], samples: samples.clone() };
+    let disk = hold_disk(ward).await;
+    let mut commit = pin!(ward.commit_vitals(BODY, Arc::new(vec![batch])));
+    assert!(poll_fn(|cx| Poll::Ready(commit.as_mut().poll(cx))).await.is_pending());
+    drop(disk);
+    // Delayed writes run in order, so after this one the sample is stored but not yet published.
+    ward.store.write_within(Duration::from_millis(1), |_| Ok(())).await.unwrap();
+    change(ward).await;
+    assert_eq!(commit.await, Ok(Some(Seq(1))), "the sample is still stored");
+    ward.show_vitals(BODY, &patient, UnixMillis(0), &samples, true);
+
+    let round = Observation { pulse: Some(115.0), ..Observation::default() };
+    assert_eq!(record::observe(ward, round, 0).await.unwrap().shown, 2);
+    assert!(beds(ward).await[0].readings.is_empty());
+}
+
+#[tokio::test]
+async fn commit_does_not_restore_another_persons_reading() {
+    assert_reading_is_removed_by(async |ward| {
+        ward.pairing().revoke_wrong_patient(&BODY.to_string(), None, None, &by()).await.unwrap();
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn commit_does_not_restore_a_revoked_devices_reading() {
+    assert_reading_is_removed_by(async |ward| {
+        ward.pairing().revoke(ClientKind::Wearable, &BODY.to_string(), &by()).await.unwrap();
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn reading_does_not_carry_over_to_the_next_stay() {
+    assert_reading_is_removed_by(async |ward| {
+        ward.admissions().discharge(&id("P001"), &by()).await.unwrap();
+        let details = Details { name: Some("A".into()), ..Details::default() };
+        ward.admissions().admit_person(Some(id("P001")), details, &by()).await.unwrap();
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn discharge_during_a_snapshot_leaves_no_nameless_bed() {
+    let bed = Bed::new().await;
+    admit_patient(&bed.ward, "Without a device").await;
+    admit_patient(&bed.ward, "Stays").await;
+    let overview = bed.ward.overview();
+    let paired = overview.paired().await.unwrap();
+    let listed = overview.all_beds(&paired);
+    for patient in ["P001", "P002"] {
+        bed.ward.admissions().discharge(&id(patient), &by()).await.unwrap();
+    }
+    let shown = overview.beds_of(&paired, &listed, false);
+    assert_eq!(Vec::from_iter(shown.into_iter().map(|bed| bed.id)), ["P003"]);
+}
+
+#[tokio::test]
+async fn discharge_with_a_pending_pairing_leaves_the_wearer_monitored() {
+    let mut bed = Bed::new().await;
+    admit_patient(&bed.ward, "B").await;
+    pair_for(&bed.ward, "ABC-DEF-GH3", "P002").await;
+    bed.ward.admissions().discharge(&id("P002"), &by()).await.unwrap();
+    let clients = bed.ward.store.read(|view| view.clients()).await.unwrap();
+    assert_eq!(
+        Vec::from_iter(clients.iter().map(|one| (one.patient.as_str(), one.is_paired()))),
+        [("P001", true)]
+    );
+    assert!(bed.ward.state().sessions.is_connected(BODY));
+    assert!(bed.send_readings(BODY, &[(HEART, Ok(70))]).await.vitals_current);
+}
+
+#[tokio::test]
+async fn discharge_succeeds_while_the_device_is_being_paired_again() {
+    let bed = Bed::new().await;
+    pair_for(&bed.ward, "ABC-DEF-GH3", "P001").await;
+    bed.ward.admissions().discharge(&id("P001"), &by()).await.unwrap();
+    assert!(beds(&bed.ward).await.is_empty());
+}
+
+#[tokio::test]
+async fn first_login_does_not_assign_a_device_that_was_expelled_meanwhile() {
+    let bed = Bed::new().await;
+    let ward = &bed.ward;
+    let login = verified_login(ward, pair_for(ward, "ABC-DEF-GH3", "P002").await).await;
+    let reload = ward.refreshing.lock().await;
+    let expel = async {
+        while ward.state().sessions.get(&DEVICE).is_none_or(|session| session.patient != id("P002")) {
+            tokio::task::yield_now().await;
+        }
+        ward.state().expel(&DEVICE);
+        drop(reload);
+    };
+    let admit = async { ward.sessions().admit(login, connection_at(2)).await.unwrap() };
+    let _session = tokio::join!(Box::pin(admit), expel);
+    assert!(!ward.state().devices.wears(&id("P002"), BODY));
+}
