@@ -155,12 +155,19 @@ impl FailoverService<'_> {
                 samples.iter().filter(|foreign| foreign.sample.patient_origin().is_some()).cloned().collect();
             let stored = self.ward.store.write(move |ledger| {
                 let patient = ledger.patient_with(&record.identity)?.ok_or(StoreError::UnknownClient)?;
-                Ok((ledger.import_samples(&patient, device, samples)?, ledger.exclusions(&patient)?, patient))
+                if !reported.is_empty() {
+                    let person = ledger.person(&patient)?.ok_or(StoreError::UnknownClient)?;
+                    // Use the end of the previous stay, because the copies may disagree on the admission time.
+                    let since = ledger.stays(&person)?.pop().and_then(|(stay, _)| stay.since_ms).unwrap_or(0);
+                    let exclusions = ledger.exclusions(&patient)?;
+                    reported.retain(|one| {
+                        let taken = one.sample.taken.wall.unwrap_or(one.received);
+                        one.received.0 >= since && !exclusions.cover(device, taken, one.received)
+                    });
+                }
+                Ok((ledger.import_samples(&patient, device, samples)?, reported, patient))
             });
-            let (count, exclusions, patient) = stored.await?;
-            reported.retain(|one| {
-                !exclusions.cover(device, one.sample.taken.wall.unwrap_or(one.received), one.received)
-            });
+            let (count, reported, patient) = stored.await?;
             self.ward.with_monitor(|monitor, cx, now| {
                 for sample in
                     reported.iter().map(|one| &one.sample).filter(|_| cx.directory.contains(&patient))

@@ -439,3 +439,22 @@ async fn merged_home_reading_is_shown_unless_it_is_marked_as_another_persons() {
     new.store.write(|ledger| ledger.update_fork(|fork| fork.cursor = 0)).await.unwrap();
     assert_eq!(merged_spots().await, 0);
 }
+
+#[tokio::test]
+async fn merged_home_reading_is_shown_only_in_its_own_stay() {
+    let (mut scene, patient) = (Scene::silent().await, id("P001"));
+    scene.measure(0, &[(protocol::home::Field::Weight, 80)]).await;
+    let new = promote_copy(&scene).await;
+    scene.measure(0, &[(protocol::home::Field::Spo2, 97)]).await;
+    scene.run(1, &[]);
+    new.admissions().discharge(&patient, &by()).await.unwrap();
+    scene.run(1, &[]);
+    let details = Details { name: Some("Patient A".into()), ..Details::default() };
+    new.admissions().admit_person(Some(patient), details, &by()).await.unwrap();
+    reconcile(&scene.ward, &new).await;
+    assert!(beds(&new).await[0].monitoring.spot.is_empty());
+
+    scene.measure(0, &[(protocol::home::Field::Spo2, 80)]).await;
+    reconcile(&scene.ward, &new).await;
+    assert_eq!(beds(&new).await[0].monitoring.spot.len(), 1);
+}
