@@ -293,6 +293,7 @@ impl InputService<'_> {
     ) -> Result<(), PeopleError> {
         self.ward.pairing().write_revocations().await?;
         let (called, to, now) = (name.clone(), patient.clone(), self.ward.now().wall);
+        let version = self.ward.state().devices.version();
         let assigned = self.ward.store.write(move |ledger| {
             let wearer = ledger.client(&ClientId::Wearable(device))?.map(|client| client.patient);
             Ok(match (ledger.person(&to)?, wearer) {
@@ -309,11 +310,26 @@ impl InputService<'_> {
             })
         });
         if let Some(event) = assigned.await?? {
-            self.ward
-                .with_alarms(|state, now| state.assign_source(patient, device, Some(name.to_string()), now));
+            self.apply_assignment(device, name, patient, version);
             self.ward.publish(event);
         }
         Ok(())
+    }
+
+    /// Applies a stored assignment, unless a discharge or revocation has already ended it. `version` is that of the
+    /// cached assignments before the write.
+    pub(crate) fn apply_assignment(
+        self,
+        device: DeviceId,
+        name: &WearableName,
+        patient: &PatientId,
+        version: u64,
+    ) {
+        self.ward.with_alarms(|state, now| {
+            if !state.devices.was_unassigned_since(version, patient, device) {
+                state.assign_source(patient, device, Some(name.to_string()), now);
+            }
+        });
     }
 
     /// Opens a session for a source that sends at this cadence, or returns `None` if it is unassigned. `source` is its

@@ -173,7 +173,7 @@ impl PatientService<'_> {
         by: Option<&Actor>,
     ) -> Result<PersonView, PeopleError> {
         let _alone = self.ward.refreshing.lock().await;
-        let id = patient.clone();
+        let (id, was_admitted) = (patient.clone(), self.ward.state().directory.contains(patient));
         let read = self.ward.store.read(move |view| {
             view.refuse_if_erased(&id)?;
             let person = view.person(&id)?.map(|person| (facts_of(view, &person), person));
@@ -183,7 +183,8 @@ impl PatientService<'_> {
         let (facts, person) = person.ok_or_else(|| PeopleError::NoPatient(patient.clone()))?;
         let view = self.view(&person, equipment, facts.clone());
         let mut state = self.ward.state();
-        if person.discharged.is_none() {
+        let was_discharged_during_read = was_admitted && !state.directory.contains(patient);
+        if person.discharged.is_none() && !was_discharged_during_read {
             // A readmitted patient may have unread messages that were not loaded at start-up.
             state.messaging.set_unread(patient, unread);
             state.directory.set_facts(patient, facts);
@@ -406,6 +407,7 @@ impl PatientService<'_> {
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Stay`], [`PeopleError::Store`].
     pub async fn discharge(self, patient: &PatientId, by: &Actor) -> Result<PersonView, PeopleError> {
+        self.ward.flush_samples().await;
         let (id, now, author) = (patient.clone(), self.ward.now().wall, by.clone());
         let discharged = self.ward.store.write(move |ledger| {
             let mut person = ledger.person(&id)?.ok_or(StoreError::UnknownClient)?;

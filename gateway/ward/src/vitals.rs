@@ -115,6 +115,16 @@ impl Ward {
         self.store_vitals(device, batches, delay, |_| Ok(())).await
     }
 
+    /// Commits the queued samples now, because the store rejects them once their device is revoked. A slow disk delays
+    /// the caller only briefly, and a rejected sample is not acknowledged.
+    pub(crate) async fn flush_samples(&self) {
+        // The first job is due after every queued sample, and the second starts the commit.
+        let last = self.store.write_within(GROUP_COMMIT_DELAY, |_| Ok(()));
+        let flush = async { tokio::join!(biased; last, self.store.write(|_| Ok(()))) };
+        // The caller's own write reports a failing store.
+        drop(tokio::time::timeout(GROUP_COMMIT_DELAY, flush).await);
+    }
+
     /// Stores a device's batches, and runs `with_them` in the same transaction.
     pub(crate) async fn store_vitals(
         &self,

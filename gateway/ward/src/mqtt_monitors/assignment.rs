@@ -162,6 +162,7 @@ impl MqttService<'_> {
         }
         let (names, now, is_production) =
             (greetings.keys().cloned().collect(), self.ward.now().wall, self.ward.is_production());
+        let version = self.ward.state().devices.version();
         let kept = self.ward.store.write(move |ledger| {
             let mut happened = Vec::new();
             for (name, greeting) in greetings {
@@ -174,7 +175,7 @@ impl MqttService<'_> {
             match &event {
                 JournalEvent::Patient { patient, .. } => drop(self.ward.admissions().refresh(patient).await),
                 JournalEvent::Key { step: KeyStep::Assigned { patient }, device, .. } => {
-                    self.apply_assignment(device, patient);
+                    self.apply_assignment(device, patient, version);
                 }
                 _ => {}
             }
@@ -183,9 +184,9 @@ impl MqttService<'_> {
         self.reload_devices(names).await.map(drop)
     }
 
-    fn apply_assignment(self, name: &WearableName, patient: &PatientId) {
+    fn apply_assignment(self, name: &WearableName, patient: &PatientId, version: u64) {
         let Some(id) = self.hospital().devices.get(name).map(|device| device.stored.id) else { return };
-        self.ward.with_alarms(|state, now| state.assign_source(patient, id, Some(name.to_string()), now));
+        self.ward.inputs().apply_assignment(id, name, patient, version);
     }
 
     /// Assigns an unassigned MQTT monitor to a patient, regardless of the patient named in its topic.

@@ -98,6 +98,16 @@ fn device_has_one_wearer() {
 }
 
 #[test]
+fn unassignment_concerns_only_its_own_patient() {
+    let mut state = desaturated();
+    state.assign_source(&id("P002"), DEVICE, None, at(21));
+    let version = state.devices.version();
+    state.unassign_source(&id("P002"), DEVICE, None, at(22));
+    let has_ended = |patient| state.devices.was_unassigned_since(version, &id(patient), DEVICE);
+    assert_eq!(["P001", "P002"].map(has_ended), [false, true]);
+}
+
+#[test]
 fn lost_link_does_not_replace_a_sign_out() {
     let mut sessions = desaturated().sessions;
     sessions.mark_absent(&id("P001"), Absence::SignedOut);

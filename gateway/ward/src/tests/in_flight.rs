@@ -1,6 +1,10 @@
 //! Tests of samples, pairings and screen updates that are in flight when staff revoke a device or discharge its patient.
 
-use std::{future::poll_fn, pin::pin, task::Poll};
+use std::{
+    future::poll_fn,
+    pin::{Pin, pin},
+    task::Poll,
+};
 
 use gateway_model::{observation::Observation, person::Details};
 
@@ -11,6 +15,11 @@ use super::{
 };
 use crate::fixtures::{DEVICE, by, connection_at, hold_disk, pair_for, verified_login};
 
+/// Polls `work` once, which queues its first job in the store.
+async fn start(mut work: Pin<&mut impl Future>) {
+    assert!(poll_fn(|cx| Poll::Ready(work.as_mut().poll(cx))).await.is_pending());
+}
+
 /// Runs `change` while a heart rate of 178 is being stored, and checks that the reading no longer counts.
 async fn assert_reading_is_removed_by(change: impl AsyncFnOnce(&Ward)) {
     let (mut bed, patient) = (Bed::new().await, id("P001"));
@@ -19,10 +28,8 @@ async fn assert_reading_is_removed_by(change: impl AsyncFnOnce(&Ward)) {
     let batch = VitalsBatch { previous: [0; 32], samples: samples.clone() };
     let disk = hold_disk(ward).await;
     let mut commit = pin!(ward.commit_vitals(BODY, Arc::new(vec![batch])));
-    assert!(poll_fn(|cx| Poll::Ready(commit.as_mut().poll(cx))).await.is_pending());
+    start(commit.as_mut()).await;
     drop(disk);
-    // Delayed writes run in order, so after this one the sample is stored but not yet published.
-    ward.store.write_within(Duration::from_millis(1), |_| Ok(())).await.unwrap();
     change(ward).await;
     assert_eq!(commit.await, Ok(Some(Seq(1))), "the sample is still stored");
     ward.show_vitals(BODY, &patient, UnixMillis(0), &samples, true);
@@ -112,4 +119,31 @@ async fn first_login_does_not_assign_a_device_that_was_expelled_meanwhile() {
     let admit = async { ward.sessions().admit(login, connection_at(2)).await.unwrap() };
     let _session = tokio::join!(Box::pin(admit), expel);
     assert!(!ward.state().devices.wears(&id("P002"), BODY));
+}
+
+#[tokio::test]
+async fn stale_reload_does_not_restore_a_discharged_patient() {
+    let (bed, patient) = (Bed::new().await, id("P001"));
+    let (ward, (release, held)) = (&bed.ward, std::sync::mpsc::channel::<()>());
+    start(pin!(ward.store.read(move |_| Ok(held.recv())))).await;
+    let mut reload = pin!(ward.admissions().refresh(&patient));
+    start(reload.as_mut()).await;
+    ward.state().discharge(&patient, &[DEVICE], &by(), ward.now());
+    drop(release);
+    reload.await.unwrap();
+    assert!(ward.admissions().known(&patient).is_none());
+}
+
+#[tokio::test]
+async fn late_assignment_does_not_outlast_a_discharge() {
+    let (bed, patient) = (Bed::new().await, id("P001"));
+    let (ward, device, name) = (&bed.ward, DeviceId::from_bytes([99; 16]), "monitor".parse().unwrap());
+    let event = JournalEvent::ClinicNamed { by: by() };
+    let disk = hold_disk(ward).await;
+    let mut assign = pin!(ward.inputs().assign(device, &name, &patient, event, |_| Ok(())));
+    start(assign.as_mut()).await;
+    drop(disk);
+    ward.admissions().discharge(&patient, &by()).await.unwrap();
+    assign.await.unwrap();
+    assert!(!ward.state().devices.wears(&patient, device));
 }

@@ -57,7 +57,8 @@ pub(crate) struct Devices {
     worn: IdMap<PatientId, Vec<AssignedDevice>>,
     /// The reverse of `worn`.
     wearers: BTreeMap<DeviceId, PatientId>,
-    former_wearers: IdMap<DeviceId, BTreeSet<PatientId>>,
+    /// Each device's former patients, with the `version` in which the assignment ended.
+    former_wearers: IdMap<DeviceId, BTreeMap<PatientId, u64>>,
     is_loaded: bool,
     /// Counts the changes of assignments. `changed_in` has the version of each device's last one.
     version: u64,
@@ -145,7 +146,7 @@ impl Devices {
 
     /// Whether a device was taken from this patient, and not given back.
     pub(crate) fn was_taken_from(&self, patient: &PatientId, device: DeviceId) -> bool {
-        self.former_wearers.get(&device).is_some_and(|all| all.contains(patient))
+        self.former_wearers.get(&device).is_some_and(|all| all.contains_key(patient))
             && self.wearer(device) != Some(patient)
     }
 
@@ -176,11 +177,18 @@ impl Devices {
 
     pub(super) fn unassign(&mut self, patient: &PatientId, device: DeviceId) {
         self.worn.get_mut(patient).into_iter().for_each(|worn| worn.retain(|worn| worn.device != device));
-        self.former_wearers.entry(device).or_default().insert(patient.clone());
-        if self.wearer(device) == Some(patient) {
+        self.version += 1;
+        self.former_wearers.entry(device).or_default().insert(patient.clone(), self.version);
+        // Without a wearer, the assignment may be stored but not yet applied.
+        if self.wearer(device).is_none_or(|wearer| wearer == patient) {
             self.mark_changed(device);
             self.wearers.remove(&device);
         }
+    }
+
+    /// Whether the device's assignment to this patient has ended since `version`.
+    pub(crate) fn was_unassigned_since(&self, version: u64, patient: &PatientId, device: DeviceId) -> bool {
+        self.former_wearers.get(&device).and_then(|all| all.get(patient)) > Some(&version)
     }
 
     /// Replaces the device assignments and returns those added and removed. The first load reports none as added.
