@@ -24,7 +24,7 @@ fn bell(time: f64, centre: f64, width: f64) -> f64 {
 fn block(
     (p_wave, qrs, onset): (f64, f64, f64),
     escape: f64,
-    disturb: impl Fn(&mut Monitor, f64) -> Option<f64>,
+    mut disturb: impl FnMut(&mut Monitor, f64) -> Option<f64>,
 ) -> Vec<Readings> {
     let mut monitor = Monitor::new(RATES, Calibration::V1).unwrap();
     let read = |(at, noise): (u16, i32)| {
@@ -104,5 +104,26 @@ fn artefacts_after_a_brief_lead_off_do_not_delay_asystole() {
     // Later, the beat detector relearns and counts these artefacts. The `evaluate` crate tests the resulting alarms.
     for readings in readings.iter().skip(11).take(3) {
         assert_eq!(readings.rhythm, Ok(Rhythm::Asystole));
+    }
+}
+
+#[test]
+fn apnoea_reveals_a_standstill_under_artefacts_that_mimic_beats() {
+    for patient in PATIENTS {
+        let mut breathing = synthetic::impedance(15.0, RATES.impedance_hz);
+        let (mut noise, mut chest, mut is_due) = (synthetic::noise(2, 5), 0, false);
+        let disturb = |monitor: &mut Monitor, time: f64| {
+            // Impedance has half the ECG's sample rate.
+            is_due = !is_due;
+            if is_due {
+                chest = if time < 0.0 { breathing.next()? } else { chest };
+                monitor.push_impedance(chest + noise.next()?);
+            }
+            Some(if time < 0.0 { 0.0 } else { patient.1 * bell(time % 0.8, 0.25, 0.02) })
+        };
+        for (second, readings) in block(patient, STANDSTILL, disturb).iter().enumerate().skip(25) {
+            let rate = readings.respiration.map(|rate| rate.value.tenths());
+            assert_eq!(rate, Ok(50), "{patient:?}, {second} s");
+        }
     }
 }
