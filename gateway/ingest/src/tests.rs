@@ -11,10 +11,10 @@ use std::{
 };
 
 use crypto::identity::SigningKey;
-use gateway_model::limits::Limits;
+use gateway_model::{limits::Limits, storage::StoreHealth};
 use gateway_ward::{
     Ward,
-    fixtures::{hold_disk, open_offer, pair, ward},
+    fixtures::{by, hold_disk, open_offer, pair, ward},
 };
 use host::entropy::system_rng;
 use protocol::{
@@ -173,6 +173,35 @@ async fn samples_sent_while_the_disk_is_busy_are_acknowledged() {
     while !matches!(device.next_event().await, Event::Instruction(received) if received == slow) {}
     drop(disk);
     while !matches!(device.next_event().await, Event::VitalsAcked(Seq(100))) {}
+}
+
+#[tokio::test]
+async fn revoked_wearables_sample_is_stored_once_the_disk_has_room() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = ward(folder.path());
+    let context = context(&ward, false);
+    let identity = Arc::new(pair(&ward, "ABC-DEF-GH2").await);
+    let mut device = Device::dial(&context, &identity, &[Suite::Wearable], None).await.unwrap();
+    device.log_in().await.unwrap();
+    let mut health = ward.set_disk_full(true).await;
+    // The device's clock is fast, so only the arrival time shows that the sample preceded the revocation.
+    let taken = SampleTime { since_boot_ms: 1, wall: Some(ward.now().wall + TOLERANCE) };
+    let sample = Sample { seq: Seq(1), boot: BootId(1), taken, simulated: true, quantities: Vec::new() };
+    let batch = VitalsBatch { previous: [0; 32], samples: vec![sample] };
+    device.endpoint.say(&FromClient::Vitals(&batch), ward.now()).unwrap();
+    while let Some(bytes) = device.endpoint.poll_transmit() {
+        device.wire.write_all(&bytes).await.unwrap();
+    }
+    health.wait_for(|now| *now == StoreHealth::Full).await.unwrap();
+    // The revocation takes effect even if it shares a failing commit.
+    ward.pairing().revoke(ClientKind::Wearable, &identity.id.to_string(), &by()).await.ok();
+    device.wire.read_to_end(&mut Vec::new()).await.unwrap();
+    tokio::time::pause();
+    health.wait_for(|now| *now == StoreHealth::Full).await.unwrap();
+    ward.set_disk_full(false).await;
+    device.served.await.unwrap();
+    tokio::time::resume();
+    assert_eq!(ward.records().vitals(&"P001".parse().unwrap(), None, 9).await.unwrap().len(), 1);
 }
 
 async fn shown(ward: &Ward) -> (Option<u8>, Option<bool>) {

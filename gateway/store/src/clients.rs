@@ -357,6 +357,17 @@ impl WriteTx<'_> {
         )?;
         if noted == 0 { Err(StoreError::UnknownClient) } else { Ok(()) }
     }
+
+    /// Updates a client's last-seen time, unless it has been revoked.
+    ///
+    /// # Errors
+    /// If the write fails.
+    pub fn update_last_seen(&self, id: &ClientId, now: UnixMillis) -> Result<()> {
+        match self.seen(id, None, now) {
+            Err(StoreError::UnknownClient) => Ok(()),
+            other => other,
+        }
+    }
 }
 
 fn enrolled_client(row: &Row<'_>) -> rusqlite::Result<EnrolledClient> {

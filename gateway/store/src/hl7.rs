@@ -100,6 +100,7 @@ impl WriteTx<'_> {
         patient: &PatientId,
         is_confirmed: bool,
     ) -> Result<()> {
+        self.refuse_if_erased(patient)?;
         let sql = "INSERT OR REPLACE INTO hl7_patient_ids VALUES (?1, ?2, ?3, ?4)";
         self.run(sql, params![Text(device), id, Text(patient), is_confirmed])
     }

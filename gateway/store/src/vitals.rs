@@ -302,15 +302,31 @@ impl WriteTx<'_> {
         switched_on: Option<SwitchedOn>,
         received: UnixMillis,
     ) -> Result<Appended> {
+        self.wearers(device)?.iter().find(|worn| worn.is_now).ok_or(StoreError::UnknownClient)?;
+        self.append_queued_vitals(device, batch, switched_on, received, received)
+    }
+
+    /// Like [`Self::append_vitals`], for a batch that a revocation or discharge may have overtaken. Samples that were
+    /// taken or `queued` before the revocation are still stored, and later ones count as [`Appended::unworn`].
+    ///
+    /// # Errors
+    /// [`StoreError::UnknownClient`] if the device was never paired; [`StoreError::SequenceRange`].
+    pub fn append_queued_vitals(
+        &self,
+        device: DeviceId,
+        batch: &VitalsBatch,
+        switched_on: Option<SwitchedOn>,
+        received: UnixMillis,
+        queued: UnixMillis,
+    ) -> Result<Appended> {
         self.set_device(device);
         let wearers = self.wearers(device)?;
-        let patient =
-            wearers.iter().find(|worn| worn.is_now).ok_or(StoreError::UnknownClient)?.patient.clone();
+        let latest = wearers.iter().max_by_key(|worn| worn.is_now).ok_or(StoreError::UnknownClient)?;
         let mut sender = self.sender(device)?;
         let (is_new, chain_ok) = self.follow_chain(batch, &mut sender)?;
         let mut appended = Appended {
             acknowledged: batch.last().unwrap_or(Seq(0)),
-            patient,
+            patient: latest.patient.clone(),
             stored: Vec::new(),
             earlier: BTreeMap::new(),
             earlier_wearers: BTreeMap::new(),
@@ -338,7 +354,8 @@ impl WriteTx<'_> {
             let since_before = last_that_came.and_then(|before| before.time_to(sample));
             let before = before.map(|before| before.patient);
             let preceding = wearers.iter().find(|worn| Some(&worn.patient) == before.as_ref());
-            let attributed = attribute(&wearers, taken, received, preceding);
+            let attributed =
+                latest.check_end(taken, queued).and(attribute(&wearers, taken, received, preceding));
             let wearer = if is_stored { before } else { attributed.ok().cloned() };
             // Acknowledge an erased patient's samples that are still on the device, but do not store them.
             let is_erased =

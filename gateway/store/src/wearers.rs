@@ -24,12 +24,25 @@ pub(crate) struct WearPeriod {
     is_lost: bool,
 }
 
+impl WearPeriod {
+    /// Fails if this period had ended when a sample was taken. The sample is no newer than its arrival, even if the
+    /// device's clock is fast.
+    pub(crate) fn check_end(
+        &self,
+        taken: Option<UnixMillis>,
+        received: UnixMillis,
+    ) -> Result<(), Unattributed> {
+        let taken = taken.map_or(received, |taken| taken.min(received));
+        if self.is_now || Some(taken) < self.until { Ok(()) } else { Err(Unattributed::Unworn) }
+    }
+}
+
 /// Why a measurement belongs to no patient.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Unattributed {
     /// It has no time, and the device has had several wearers.
     Undated,
-    /// It was taken between two patients, or while the device was lost.
+    /// It was taken while the device was unassigned or lost.
     Unworn,
 }
 

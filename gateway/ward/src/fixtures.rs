@@ -45,6 +45,28 @@ pub fn ward(folder: &Path) -> Arc<Ward> {
 }
 
 impl Ward {
+    /// Makes sample writes fail as on a full disk, or succeed again. Returns the store's health.
+    pub async fn set_disk_full(
+        &self,
+        is_full: bool,
+    ) -> tokio::sync::watch::Receiver<gateway_model::storage::StoreHealth> {
+        // SQLite reports exhausted row ids as a full disk.
+        let statements: &[&str] = if is_full {
+            &[
+                "CREATE TABLE exhausted (id INTEGER PRIMARY KEY AUTOINCREMENT)",
+                "INSERT INTO exhausted VALUES (9223372036854775807)",
+                "CREATE TRIGGER fails BEFORE INSERT ON recent BEGIN INSERT INTO exhausted VALUES (NULL); END",
+            ]
+        } else {
+            &["DROP TRIGGER fails", "DROP TABLE exhausted"]
+        };
+        let written = self.store.write_alone(move |ledger| {
+            statements.iter().try_for_each(|sql| ledger.execute(sql, []).map(drop))
+        });
+        written.await.unwrap();
+        self.store.health()
+    }
+
     /// Blocks the store's list queries until the returned sender is dropped.
     pub async fn hold_lists(&self) -> std::sync::mpsc::Sender<()> {
         let (hold, held) = std::sync::mpsc::channel::<()>();
@@ -193,7 +215,7 @@ pub(crate) async fn restarted(ward: &Ward) -> Arc<Ward> {
     ward
 }
 
-pub(crate) fn by() -> Actor {
+pub fn by() -> Actor {
     Actor::program("a test")
 }
 

@@ -172,7 +172,8 @@ impl Feed {
     /// a commit. Acknowledge them to the source only after this returns. Without samples, it stores the patient's alarms.
     ///
     /// # Errors
-    /// [`Fault::DeniedUnknown`] if the source has been unassigned; [`Fault::LocalStorage`] if its rows are damaged.
+    /// [`Fault::DeniedUnknown`] if the source was unassigned before it took the samples; [`Fault::LocalStorage`] if
+    /// its rows are damaged.
     pub async fn store(
         &self,
         samples: Vec<Sample>,

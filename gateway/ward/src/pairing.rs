@@ -339,9 +339,6 @@ impl PairingService<'_> {
         }
         self.ward.publish(revoked.journal_event());
         self.ward.publish_alarms(self.ward.state());
-        if id.kind() == ClientKind::Wearable {
-            self.ward.flush_samples().await;
-        }
         match tokio::time::timeout(DISK_TIMEOUT, self.write_revocation(revoked.clone())).await {
             Ok(Ok(())) => self.ward.state().sessions.revocation_is_written(&revoked),
             Ok(Err(error)) if !error.is_of_the_disk() => {

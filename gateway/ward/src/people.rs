@@ -407,7 +407,6 @@ impl PatientService<'_> {
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Stay`], [`PeopleError::Store`].
     pub async fn discharge(self, patient: &PatientId, by: &Actor) -> Result<PersonView, PeopleError> {
-        self.ward.flush_samples().await;
         let (id, now, author) = (patient.clone(), self.ward.now().wall, by.clone());
         let discharged = self.ward.store.write(move |ledger| {
             let mut person = ledger.person(&id)?.ok_or(StoreError::UnknownClient)?;

@@ -53,8 +53,9 @@ fn evaluate_assigned(
         }
         let (mut state, now, patient) = (lock(state), clock.now(), former.unwrap_or(&appended.patient));
         if state.devices.entry(device, now.mono).unassigned.remove(&sample.seq) {
+            let is_former = former.is_some() || state.is_former_device(patient, device);
             let (monitor, cx) = state.split();
-            monitor.evaluate_late(cx, Incoming { device, patient, sample }, former.is_some(), now);
+            monitor.evaluate_late(cx, Incoming { device, patient, sample }, is_former, now);
         }
         if state.monitor.alarms().has_news() {
             state.settle(Some(patient), now);
@@ -104,7 +105,8 @@ impl Ward {
     /// if the disk is full or failing; then acknowledge nothing and retry.
     ///
     /// # Errors
-    /// [`Fault::LocalStorage`] for a store error that is not caused by the disk.
+    /// [`Fault::DeniedUnknown`] if the device was revoked before it took the samples; [`Fault::LocalStorage`] for a
+    /// store error that is not caused by the disk.
     pub async fn commit_vitals(
         &self,
         device: DeviceId,
@@ -113,16 +115,6 @@ impl Ward {
         let samples: usize = batches.iter().map(|batch| batch.samples.len()).sum();
         let delay = if samples > 1 { BACKLOG_COMMIT_DELAY } else { GROUP_COMMIT_DELAY };
         self.store_vitals(device, batches, delay, |_| Ok(())).await
-    }
-
-    /// Commits the queued samples now, because the store rejects them once their device is revoked. A slow disk delays
-    /// the caller only briefly, and a rejected sample is not acknowledged.
-    pub(crate) async fn flush_samples(&self) {
-        // The first job is due after every queued sample, and the second starts the commit.
-        let last = self.store.write_within(GROUP_COMMIT_DELAY, |_| Ok(()));
-        let flush = async { tokio::join!(biased; last, self.store.write(|_| Ok(()))) };
-        // The caller's own write reports a failing store.
-        drop(tokio::time::timeout(GROUP_COMMIT_DELAY, flush).await);
     }
 
     /// Stores a device's batches, and runs `with_them` in the same transaction.
@@ -134,12 +126,13 @@ impl Ward {
         with_them: impl FnOnce(&WriteTx<'_>) -> Result<(), StoreError> + Send + 'static,
     ) -> Result<Option<Seq>, Fault> {
         let now = self.now();
-        let (switched_on, has_unsaved_spot, has_pending_alarm) = {
+        let (switched_on, queued, has_unsaved_spot, has_pending_alarm) = {
             let mut state = self.state();
             let sender = state.devices.entry(device, now.mono);
             sender.late_from.get_or_insert(now.mono + SLOW_COMMIT);
             (
                 sender.uptime.switched_on(now),
+                batches.last().and_then(|batch| sender.queued_by(batch.last()?)).unwrap_or(now.wall),
                 state.monitor.take_unsaved_spot(device),
                 state.journal.patients_in_alarm().any(|patient| state.devices.wears(patient, device)),
             )
@@ -150,7 +143,7 @@ impl Ward {
             with_them(ledger)?;
             let mut patients = BTreeSet::new();
             let append = |batch: &VitalsBatch| {
-                let appended = ledger.append_vitals(device, batch, switched_on, now.wall)?;
+                let appended = ledger.append_queued_vitals(device, batch, switched_on, now.wall, queued)?;
                 let remarks = if appended.is_new { remarks(device, &appended) } else { Vec::new() };
                 ledger.append_events(&remarks, now.wall)?;
                 patients.extend(evaluate_assigned(&state, device, batch, &appended, clock));
@@ -158,6 +151,11 @@ impl Ward {
                 Ok(appended)
             };
             let appended = written.iter().map(append).collect::<Result<Vec<_>, StoreError>>()?;
+            // A revoked device writes nothing unless it has samples from before the revocation.
+            let has_samples = appended.iter().any(|one| !one.stored.is_empty() || !one.earlier.is_empty());
+            if !has_samples && !written.is_empty() && ledger.client(&ClientId::Wearable(device))?.is_none() {
+                return Err(StoreError::UnknownClient);
+            }
             patients.iter().try_for_each(|patient| save_alarms(&state, patient, ledger))?;
             Ok(appended)
         });

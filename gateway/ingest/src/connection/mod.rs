@@ -27,7 +27,7 @@ use protocol::{
     error::Fault,
     handshake::Channel,
     id::{ClientId, DeviceId, Seq},
-    message::Instruction,
+    message::{DisconnectReason, Instruction},
     pacing::Pacer,
     time::Monotonic,
     vitals::VitalsBatch,
@@ -309,10 +309,15 @@ impl Connection {
         };
         let rest = async {
             while let Some(task) = self.task.take() {
-                // The client is gone, so send no response. After a failed write, drop later samples too: the device
-                // resends them all in order.
-                if let Ok(TaskOutcome::NotStored(..)) = task.await {
-                    self.events.retain(|event| !matches!(event, Event::Vitals(_)));
+                // The client is gone, so send no response.
+                if let failed @ Ok(TaskOutcome::NotStored(..)) = task.await {
+                    if matches!(end, SessionEnd::ByWard(DisconnectReason::Revoked)) && !ward.is_stopping() {
+                        // A revoked device cannot resend its samples, so retry the write.
+                        self.handle_outcome(failed);
+                    } else {
+                        // Drop later samples too: the device resends them all in order.
+                        self.events.retain(|event| !matches!(event, Event::Vitals(_)));
+                    }
                 }
                 self.process_events();
             }

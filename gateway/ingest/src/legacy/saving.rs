@@ -51,12 +51,12 @@ pub(super) async fn save(ward: &Ward, mut queue: mpsc::Receiver<Unsaved>) {
             let (is_new, now) = (kept != Some(connection), ward.now().wall);
             let save_connection = move |ledger: &WriteTx<'_>| {
                 if is_new {
-                    ledger.seen(&ClientId::Wearable(connection.device), None, now)?;
+                    ledger.update_last_seen(&ClientId::Wearable(connection.device), now)?;
                     ledger.save_legacy_connection(&connection)?;
                 }
                 Ok(())
             };
-            // Storing fails if the device was unassigned meanwhile, or for a reason that the store has already logged.
+            // Storing fails if the records followed a revocation, or for a reason that the store has already logged.
             if feed.store(samples, DELAY, save_connection).await.is_ok() {
                 kept = Some(connection);
             }

@@ -35,7 +35,11 @@ pub(super) enum Row {
 
 impl Row {
     fn write(&self, device: DeviceId, patient: &PatientId, ledger: &WriteTx<'_>) -> Result<(), StoreError> {
+        let is_reassigned =
+            || ledger.assignments(device).map(|all| all.last().is_some_and(|last| last.patient != *patient));
         match self {
+            // The reassignment has deleted such rows, because they would apply to the next patient.
+            Self::Held(..) | Self::AcceptedId(..) if is_reassigned()? => Ok(()),
             Self::Mark(mark, expires) => ledger.add_hl7_mark(device, *mark, *expires),
             Self::Held(id, values) => ledger.hold_hl7_values(device, id, patient, values),
             Self::Decided(id, last) => ledger.delete_hl7_held(device, id, *last),
@@ -43,7 +47,7 @@ impl Row {
                 ledger.accept_hl7_patient_id(device, id, patient, *is_confirmed)
             }
             Self::Monitor(monitor) => ledger.save_hl7_monitor(device, monitor),
-            Self::Seen(now) => ledger.seen(&ClientId::Wearable(device), None, *now),
+            Self::Seen(now) => ledger.update_last_seen(&ClientId::Wearable(device), *now),
         }
     }
 }
@@ -98,5 +102,32 @@ impl Writer {
         let (done, committed) = oneshot::channel();
         self.0.try_send(Box::new((write, done))).ok();
         committed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixtures::{DEVICE, connection_at, pair_for, verified_login, ward};
+
+    #[tokio::test]
+    async fn previous_patients_queued_rows_do_not_reach_the_next_assignment() {
+        let folder = tempfile::tempdir().unwrap();
+        let ward = ward(folder.path());
+        let ClientId::Wearable(device) = DEVICE else { panic!("expected a wearable id") };
+        let client = pair_for(&ward, "ABC-DEF-GH2", "P002").await;
+        let login = verified_login(&ward, client).await;
+        let _session = ward.sessions().admit(login, connection_at(1)).await.unwrap();
+        let written = ward.store.write(move |ledger| {
+            ledger.execute("INSERT INTO hl7_monitors VALUES (?1, '{}')", [device.to_string()])?;
+            for patient in ["P001", "P002"] {
+                let values = HeldValues { taken: UnixMillis(1), simulated: true, quantities: Vec::new() };
+                for row in [Row::AcceptedId(patient.into(), true), Row::Held(patient.into(), values)] {
+                    row.write(device, &patient.parse().unwrap(), ledger)?;
+                }
+            }
+            Ok((ledger.hl7_patient_ids(device)?, ledger.hl7_held_summaries(device)?.len()))
+        });
+        assert_eq!(written.await, Ok((vec![("P002".into(), true)], 1)));
     }
 }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use gateway_model::journal::{Client, JournalEvent};
-use gateway_store::StoreError;
 use protocol::{
     id::{ClientId, PatientId, SessionId},
     message::DisconnectReason,
@@ -73,10 +72,7 @@ impl SessionService<'_> {
             if ends_resumption {
                 ledger.delete_tokens(&id)?;
             }
-            match ledger.seen(&id, None, now.wall) {
-                Ok(()) | Err(StoreError::UnknownClient) => {}
-                Err(error) => return Err(error),
-            }
+            ledger.update_last_seen(&id, now.wall)?;
             noted_end.iter().try_for_each(|end| ledger.note(end, now.wall))
         });
         if let Err(error) = noted.await {

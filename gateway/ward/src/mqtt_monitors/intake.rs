@@ -299,7 +299,7 @@ impl MqttService<'_> {
         let now = self.ward.now().wall;
         let with_them = move |ledger: &WriteTx<'_>| {
             if begins_session {
-                ledger.seen(&ClientId::Wearable(id), None, now)?;
+                ledger.update_last_seen(&ClientId::Wearable(id), now)?;
             }
             marks.iter().try_for_each(|marks| ledger.update_replay_window(marks))
         };

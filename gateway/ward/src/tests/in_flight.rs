@@ -30,6 +30,7 @@ async fn assert_reading_is_removed_by(change: impl AsyncFnOnce(&Ward)) {
     let mut commit = pin!(ward.commit_vitals(BODY, Arc::new(vec![batch])));
     start(commit.as_mut()).await;
     drop(disk);
+    bed.wait(1);
     change(ward).await;
     assert_eq!(commit.await, Ok(Some(Seq(1))), "the sample is still stored");
     ward.show_vitals(BODY, &patient, UnixMillis(0), &samples, true);
@@ -146,4 +147,29 @@ async fn late_assignment_does_not_outlast_a_discharge() {
     ward.admissions().discharge(&patient, &by()).await.unwrap();
     assign.await.unwrap();
     assert!(!ward.state().devices.wears(&patient, device));
+}
+
+#[tokio::test]
+async fn queued_samples_are_stored_up_to_the_end_of_the_assignment() {
+    for is_discharge in [false, true] {
+        let (mut bed, patient) = (Bed::new().await, id("P001"));
+        bed.wait(400);
+        if is_discharge {
+            bed.ward.admissions().discharge(&patient, &by()).await.unwrap();
+        } else {
+            bed.ward.pairing().revoke(ClientKind::Wearable, &BODY.to_string(), &by()).await.unwrap();
+        }
+        bed.wait(10);
+        let [old, last, late, later] = [300, 11, 9, 8].map(|ago| VitalsBatch {
+            previous: [0; 32],
+            samples: vec![bed.sample(ago, &[(HEART, Ok(178))])],
+        });
+        let ward = &bed.ward;
+        assert_eq!(ward.commit_vitals(BODY, Arc::new(vec![old, last, late])).await, Ok(Some(Seq(3))));
+        assert_eq!(ward.commit_vitals(BODY, Arc::new(vec![later])).await, Err(Fault::DeniedUnknown));
+        let stored = ward.store.read(move |view| view.last_vitals(&patient, 9)).await.unwrap();
+        assert_eq!(Vec::from_iter(stored.iter().map(|one| one.sample.seq.0)), [2, 1]);
+        let shown = Vec::from_iter(beds(ward).await.iter().map(|bed| bed.readings.len()));
+        assert_eq!(shown, if is_discharge { vec![] } else { vec![0] });
+    }
 }
