@@ -289,6 +289,13 @@ impl DuplicateCache {
     }
 }
 
+/// When samples reached the gateway, and the patient of the session that delivered them.
+#[derive(Debug, Clone)]
+pub struct Arrival {
+    pub patient: PatientId,
+    pub time: UnixMillis,
+}
+
 impl WriteTx<'_> {
     /// Stores a batch's new samples, each for the patient who wore the device when it was measured. Samples without a
     /// timestamp are dated from the device's boot time, if known.
@@ -302,25 +309,29 @@ impl WriteTx<'_> {
         switched_on: Option<SwitchedOn>,
         received: UnixMillis,
     ) -> Result<Appended> {
-        self.wearers(device)?.iter().find(|worn| worn.is_now).ok_or(StoreError::UnknownClient)?;
-        self.append_queued_vitals(device, batch, switched_on, received, received)
+        let active =
+            self.wearers(device)?.into_iter().find(|worn| worn.is_now).ok_or(StoreError::UnknownClient)?;
+        let arrival = Arrival { patient: active.patient, time: received };
+        self.append_queued_vitals(device, batch, switched_on, received, &arrival)
     }
 
     /// Like [`Self::append_vitals`], for a batch that a revocation or discharge may have overtaken. Samples that were
-    /// taken or `queued` before the revocation are still stored, and later ones count as [`Appended::unworn`].
+    /// taken or arrived before the revocation are still stored, and later ones count as [`Appended::unworn`].
     ///
     /// # Errors
-    /// [`StoreError::UnknownClient`] if the device was never paired; [`StoreError::SequenceRange`].
+    /// [`StoreError::UnknownClient`] if the device was never paired with that patient; [`StoreError::SequenceRange`].
     pub fn append_queued_vitals(
         &self,
         device: DeviceId,
         batch: &VitalsBatch,
         switched_on: Option<SwitchedOn>,
         received: UnixMillis,
-        queued: UnixMillis,
+        arrival: &Arrival,
     ) -> Result<Appended> {
         self.set_device(device);
-        let wearers = self.wearers(device)?;
+        let mut wearers = self.wearers(device)?;
+        // The samples cannot be a later wearer's, whatever the device's clock says.
+        while wearers.pop_if(|worn| worn.patient != arrival.patient).is_some() {}
         let latest = wearers.iter().max_by_key(|worn| worn.is_now).ok_or(StoreError::UnknownClient)?;
         let mut sender = self.sender(device)?;
         let (is_new, chain_ok) = self.follow_chain(batch, &mut sender)?;
@@ -355,7 +366,7 @@ impl WriteTx<'_> {
             let before = before.map(|before| before.patient);
             let preceding = wearers.iter().find(|worn| Some(&worn.patient) == before.as_ref());
             let attributed =
-                latest.check_end(taken, queued).and(attribute(&wearers, taken, received, preceding));
+                latest.check_end(taken, arrival.time).and(attribute(&wearers, taken, received, preceding));
             let wearer = if is_stored { before } else { attributed.ok().cloned() };
             // Acknowledge an erased patient's samples that are still on the device, but do not store them.
             let is_erased =

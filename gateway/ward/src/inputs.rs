@@ -12,7 +12,7 @@ use std::{
 };
 
 use gateway_model::journal::{Client, JournalEvent};
-use gateway_store::{StoreError, WriteTx};
+use gateway_store::{StoreError, WriteTx, vitals::Arrival};
 use host::{entropy::random_bytes, lock};
 use protocol::{
     cadence::Cadence,
@@ -186,7 +186,12 @@ impl Feed {
             own_rows(ledger)?;
             alarms.map_or(Ok(()), |(state, patient)| crate::vitals::save_alarms(&state, &patient, ledger))
         };
-        while ward.store_vitals(self.device, Arc::clone(&batches), delay, own_rows.clone()).await?.is_none() {
+        let arrival = Arrival { patient: self.patient().clone(), time: ward.now().wall };
+        while ward
+            .store_vitals(self.device, Arc::clone(&batches), arrival.clone(), delay, own_rows.clone())
+            .await?
+            .is_none()
+        {
             tokio::time::sleep(RETRY).await;
         }
         Ok(())
@@ -250,6 +255,7 @@ impl InputService<'_> {
             .zip(reports)
             .map(|(seq, report)| report.into_sample(Seq(seq), boot, now.mono))
             .collect();
+        let arrival = Arrival { patient: patient.clone(), time: now.wall };
         let (state, patient) = (Arc::clone(&self.ward.state), patient.clone());
         let rows = move |ledger: &WriteTx<'_>| {
             if ledger.client(&ClientId::Wearable(device))?.is_none() {
@@ -260,7 +266,7 @@ impl InputService<'_> {
             crate::vitals::save_alarms(&state, &patient, ledger)
         };
         self.ward
-            .store_vitals(device, batches(samples), Duration::ZERO, rows)
+            .store_vitals(device, batches(samples), arrival, Duration::ZERO, rows)
             .await?
             .map(drop)
             .ok_or(Fault::LocalStorage)

@@ -12,7 +12,11 @@ use gateway_model::{
     journal::JournalEvent,
     view::RefusalView,
 };
-use gateway_store::{StoreError, WriteTx, alarms::Episode, vitals::Appended};
+use gateway_store::{
+    StoreError, WriteTx,
+    alarms::Episode,
+    vitals::{Appended, Arrival},
+};
 use host::{Clock, lock};
 use protocol::{
     error::Fault,
@@ -107,14 +111,15 @@ impl Ward {
     /// # Errors
     /// [`Fault::DeniedUnknown`] if the device was revoked before it took the samples; [`Fault::LocalStorage`] for a
     /// store error that is not caused by the disk.
-    pub async fn commit_vitals(
+    pub async fn commit_upload(
         &self,
         device: DeviceId,
         batches: Arc<Vec<VitalsBatch>>,
+        arrival: Arrival,
     ) -> Result<Option<Seq>, Fault> {
         let samples: usize = batches.iter().map(|batch| batch.samples.len()).sum();
         let delay = if samples > 1 { BACKLOG_COMMIT_DELAY } else { GROUP_COMMIT_DELAY };
-        self.store_vitals(device, batches, delay, |_| Ok(())).await
+        self.store_vitals(device, batches, arrival, delay, |_| Ok(())).await
     }
 
     /// Stores a device's batches, and runs `with_them` in the same transaction.
@@ -122,17 +127,17 @@ impl Ward {
         &self,
         device: DeviceId,
         batches: Arc<Vec<VitalsBatch>>,
+        arrival: Arrival,
         patience: Duration,
         with_them: impl FnOnce(&WriteTx<'_>) -> Result<(), StoreError> + Send + 'static,
     ) -> Result<Option<Seq>, Fault> {
         let now = self.now();
-        let (switched_on, queued, has_unsaved_spot, has_pending_alarm) = {
+        let (switched_on, has_unsaved_spot, has_pending_alarm) = {
             let mut state = self.state();
             let sender = state.devices.entry(device, now.mono);
             sender.late_from.get_or_insert(now.mono + SLOW_COMMIT);
             (
                 sender.uptime.switched_on(now),
-                batches.last().and_then(|batch| sender.queued_by(batch.last()?)).unwrap_or(now.wall),
                 state.monitor.take_unsaved_spot(device),
                 state.journal.patients_in_alarm().any(|patient| state.devices.wears(patient, device)),
             )
@@ -143,7 +148,7 @@ impl Ward {
             with_them(ledger)?;
             let mut patients = BTreeSet::new();
             let append = |batch: &VitalsBatch| {
-                let appended = ledger.append_queued_vitals(device, batch, switched_on, now.wall, queued)?;
+                let appended = ledger.append_queued_vitals(device, batch, switched_on, now.wall, &arrival)?;
                 let remarks = if appended.is_new { remarks(device, &appended) } else { Vec::new() };
                 ledger.append_events(&remarks, now.wall)?;
                 patients.extend(evaluate_assigned(&state, device, batch, &appended, clock));

@@ -18,7 +18,7 @@ use std::{
 };
 
 use gateway_model::limits::ConnectionSlot;
-use gateway_store::offers::Offer;
+use gateway_store::{offers::Offer, vitals::Arrival};
 use gateway_ward::{ClientSession, CloseReason, LeavingSession, LoginConnection, Outbound, SessionEnd};
 use protocol::{
     consult::{Private, Reply},
@@ -29,7 +29,7 @@ use protocol::{
     id::{ClientId, DeviceId, Seq},
     message::{DisconnectReason, Instruction},
     pacing::Pacer,
-    time::Monotonic,
+    time::{Monotonic, UnixMillis},
     vitals::VitalsBatch,
 };
 use tokio::{
@@ -108,6 +108,7 @@ pub fn serve_metered<S: AsyncRead + AsyncWrite>(
         replied: now.mono,
         outgoing: Vec::new(),
         events: VecDeque::new(),
+        vitals_arrived: now.wall,
         task: None,
         logs_in: false,
         offer: None,
@@ -133,7 +134,7 @@ pub(crate) enum TaskOutcome {
     /// Samples are stored up to this sequence number.
     Stored(Seq),
     /// Writing these samples failed and must be retried.
-    NotStored(DeviceId, Arc<Vec<VitalsBatch>>),
+    NotStored(DeviceId, Arc<Vec<VitalsBatch>>, Arrival),
     Instruct(Instruction),
     Consult(Reply),
     Audit(Option<Private>),
@@ -161,6 +162,8 @@ struct Connection {
     outgoing: Vec<u8>,
     /// Client messages that have not been handled yet.
     events: VecDeque<Event>,
+    /// When `events` last went from holding no samples to holding some.
+    vitals_arrived: UnixMillis,
     task: Option<Task>,
     /// Whether the running task is a login step.
     logs_in: bool,

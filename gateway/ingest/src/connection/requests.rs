@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use crypto::identity::VerifyingKey;
+use gateway_store::vitals::Arrival;
 use gateway_ward::{ClientSession, SessionEnd};
 use protocol::{
     consult::Request,
@@ -41,6 +42,10 @@ impl Connection {
             }
             // If a wearable repeats a request while its samples wait for the disk, answer only the latest.
             self.events.retain(|waiting| !is_repeated_request(waiting, &event));
+            let is_vitals = |event: &Event| matches!(event, Event::Vitals(_));
+            if is_vitals(&event) && !self.events.iter().any(is_vitals) {
+                self.vitals_arrived = self.context.ward.now().wall;
+            }
             self.events.push_back(event);
         }
         while self.task.is_none()
@@ -107,7 +112,7 @@ impl Connection {
         let patient = self.admitted.as_ref().map(|admitted| admitted.patient.clone());
         match (event, client, patient) {
             (Event::Work(work), ..) if !self.endpoint.is_closed() => self.log_in(work),
-            (Event::Vitals(batch), Some(ClientId::Wearable(device)), _) => {
+            (Event::Vitals(batch), Some(ClientId::Wearable(device)), Some(patient)) => {
                 let mut batches = vec![batch];
                 // Consecutive queued batches share one commit and one acknowledgement.
                 while let Some(Event::Vitals(_)) = self.events.front()
@@ -115,7 +120,8 @@ impl Connection {
                 {
                     batches.push(batch);
                 }
-                self.store_vitals(device, Arc::new(batches), Duration::ZERO);
+                let arrival = Arrival { patient, time: self.vitals_arrived };
+                self.store_vitals(device, Arc::new(batches), arrival, Duration::ZERO);
             }
             (Event::Status(status), Some(ClientId::Wearable(device)), _) => self.start(async move {
                 let offer = ward.updates().firmware_offer(device, status.firmware).await?;
@@ -187,16 +193,21 @@ impl Connection {
         self.admitted.as_ref().and_then(keys).ok_or(Fault::DeniedProof("no receipt key"))
     }
 
-    /// Stores samples after the delay `after`. Failed writes are retried while the session lasts, and only stored
-    /// samples are acknowledged.
-    pub(super) fn store_vitals(&mut self, device: DeviceId, batches: Arc<Vec<VitalsBatch>>, after: Duration) {
+    /// Stores samples after the delay `after`. Failed writes are retried, and only stored samples are acknowledged.
+    pub(super) fn store_vitals(
+        &mut self,
+        device: DeviceId,
+        batches: Arc<Vec<VitalsBatch>>,
+        arrival: Arrival,
+        after: Duration,
+    ) {
         let ward = Arc::clone(&self.context.ward);
         self.start(async move {
             if !after.is_zero() {
                 tokio::time::sleep(after).await;
             }
-            let stored = ward.commit_vitals(device, Arc::clone(&batches)).await?;
-            Ok(stored.map_or(TaskOutcome::NotStored(device, batches), TaskOutcome::Stored))
+            let stored = ward.commit_upload(device, Arc::clone(&batches), arrival.clone()).await?;
+            Ok(stored.map_or(TaskOutcome::NotStored(device, batches, arrival), TaskOutcome::Stored))
         });
     }
 

@@ -78,9 +78,9 @@ impl Connection {
         let result = match outcome {
             Ok(TaskOutcome::Noted | TaskOutcome::Audit(None)) => Ok(()),
             Ok(TaskOutcome::Stored(seq)) => self.endpoint.say(&FromGateway::VitalsAck(seq), now),
-            Ok(TaskOutcome::NotStored(device, batches)) => {
+            Ok(TaskOutcome::NotStored(device, batches, arrival)) => {
                 let more = Duration::from_millis((system_rng().next_u32() % 1_000).into());
-                self.store_vitals(device, batches, WRITE_RETRY_DELAY + more);
+                self.store_vitals(device, batches, arrival, WRITE_RETRY_DELAY + more);
                 Ok(())
             }
             Ok(TaskOutcome::Instruct(instruction)) => self.instruct(&instruction),

@@ -136,11 +136,7 @@ impl State {
         if self.is_former_device(patient, device) {
             return;
         }
-        let sender = self.devices.entry(device, now.mono);
-        sender.upload(samples, is_live, now.mono);
-        if !is_live {
-            sender.record_queued(samples, now.wall);
-        }
+        self.devices.entry(device, now.mono).upload(samples, is_live, now.mono);
         let (monitor, cx) = self.split();
         monitor.mark_fresh(patient);
         let input = |sample| Incoming { device, patient, sample };

@@ -7,6 +7,7 @@ use std::{
 };
 
 use gateway_model::{observation::Observation, person::Details};
+use gateway_store::vitals::Arrival;
 
 use super::{
     alarms::{BODY, Bed, HEART},
@@ -14,6 +15,18 @@ use super::{
     *,
 };
 use crate::fixtures::{DEVICE, by, connection_at, hold_disk, pair_for, verified_login};
+
+impl Ward {
+    /// Stores batches that have just arrived in a session of the device's latest patient.
+    pub(super) async fn commit_vitals(
+        &self,
+        device: DeviceId,
+        batches: Arc<Vec<VitalsBatch>>,
+    ) -> Result<Option<Seq>, Fault> {
+        let patient = self.store.read(move |view| view.assignments(device)).await?.pop().unwrap().patient;
+        self.commit_upload(device, batches, Arrival { patient, time: self.now().wall }).await
+    }
+}
 
 /// Polls `work` once, which queues its first job in the store.
 async fn start(mut work: Pin<&mut impl Future>) {
@@ -26,8 +39,9 @@ async fn assert_reading_is_removed_by(change: impl AsyncFnOnce(&Ward)) {
     bed.wait(60);
     let (samples, ward) = (vec![bed.sample(0, &[(HEART, Ok(178))])], &bed.ward);
     let batch = VitalsBatch { previous: [0; 32], samples: samples.clone() };
+    let arrival = Arrival { patient: patient.clone(), time: ward.now().wall };
     let disk = hold_disk(ward).await;
-    let mut commit = pin!(ward.commit_vitals(BODY, Arc::new(vec![batch])));
+    let mut commit = pin!(ward.commit_upload(BODY, Arc::new(vec![batch]), arrival));
     start(commit.as_mut()).await;
     drop(disk);
     bed.wait(1);
@@ -172,4 +186,22 @@ async fn queued_samples_are_stored_up_to_the_end_of_the_assignment() {
         let shown = Vec::from_iter(beds(ward).await.iter().map(|bed| bed.readings.len()));
         assert_eq!(shown, if is_discharge { vec![] } else { vec![0] });
     }
+}
+
+#[tokio::test]
+async fn queued_sample_from_a_fast_clock_is_not_the_next_wearers() {
+    let mut bed = Bed::new().await;
+    admit_patient(&bed.ward, "B").await;
+    let arrival = Arrival { patient: id("P001"), time: bed.ward.now().wall };
+    bed.wait(60);
+    bed.ward.pairing().revoke(ClientKind::Wearable, &BODY.to_string(), &by()).await.unwrap();
+    let login = verified_login(&bed.ward, pair_for(&bed.ward, "ABD-DEF-GH2", "P002").await).await;
+    let _session = bed.ward.sessions().admit(login, connection_at(100_000)).await.unwrap();
+    bed.wait(60);
+    let batch = VitalsBatch { previous: [0; 32], samples: vec![bed.sample(0, &[(HEART, Ok(178))])] };
+    bed.ward.commit_upload(BODY, Arc::new(vec![batch]), arrival).await.unwrap();
+    for (patient, count) in [("P001", 1), ("P002", 0)] {
+        assert_eq!(bed.ward.records().vitals(&id(patient), None, 9).await.unwrap().len(), count);
+    }
+    assert!(beds(&bed.ward).await.iter().all(|bed| bed.readings.is_empty()));
 }

@@ -37,8 +37,6 @@ pub(crate) struct Device {
     uploaded: Monotonic,
     /// When the device's last sample arrived, and whether it was simulated.
     pub heard: Option<(Monotonic, bool)>,
-    /// The last sample that was accepted for storage, and when it arrived.
-    last_queued: Option<(Seq, UnixMillis)>,
     /// Whether the device supports the command that forces its clock to the gateway's time.
     pub(crate) takes_clock: bool,
     /// Whether the device was last set to upload continuously because of its patient's alarm limits.
@@ -70,7 +68,6 @@ impl Device {
             expected: Cadence::UNTOLD,
             uploaded: now,
             heard: None,
-            last_queued: None,
             takes_clock: false,
             kept_live: false,
             replayed_at: None,
@@ -125,15 +122,6 @@ impl Device {
             }
             self.strips.detect_support(sample);
         }
-    }
-
-    pub(crate) fn record_queued(&mut self, samples: &[Sample], now: UnixMillis) {
-        self.last_queued = samples.last().map(|sample| (sample.seq, now)).or(self.last_queued);
-    }
-
-    /// A time by which this sample had arrived, if it was accepted for storage.
-    pub(crate) fn queued_by(&self, seq: Seq) -> Option<UnixMillis> {
-        self.last_queued.filter(|(last, _)| seq <= *last).map(|(_, time)| time)
     }
 
     /// Estimates when a sample without a wall-clock timestamp was measured, if possible.
