@@ -156,9 +156,9 @@ impl SwitchedOn {
 pub struct Appended {
     /// The batch's last sequence number, to acknowledge. Every sample up to it has been processed or recorded as a gap.
     pub acknowledged: Seq,
-    /// The patient currently wearing the device.
+    /// The patient who wore the device when the batch arrived.
     pub patient: PatientId,
-    /// Sequence numbers of the new samples stored for the current wearer, in order.
+    /// Sequence numbers of the new samples stored for that patient, in order.
     pub stored: Vec<Seq>,
     /// How many new samples were stored for each patient who wore the device earlier.
     pub earlier: BTreeMap<PatientId, usize>,
@@ -166,7 +166,7 @@ pub struct Appended {
     pub earlier_wearers: BTreeMap<Seq, PatientId>,
     /// Number of samples **discarded** because they have no timestamp and the device has had several wearers.
     pub nobodys: usize,
-    /// Number of samples **discarded** because they were measured between two patients or while the device was lost.
+    /// Number of samples **discarded** because they were measured while the device was unassigned or lost.
     pub unworn: usize,
     /// Number of samples that were already stored.
     pub duplicates: usize,
@@ -365,8 +365,9 @@ impl WriteTx<'_> {
             let since_before = last_that_came.and_then(|before| before.time_to(sample));
             let before = before.map(|before| before.patient);
             let preceding = wearers.iter().find(|worn| Some(&worn.patient) == before.as_ref());
-            let attributed =
-                latest.check_end(taken, arrival.time).and(attribute(&wearers, taken, received, preceding));
+            let attributed = latest
+                .check_end(taken, arrival.time)
+                .and_then(|()| attribute(&wearers, taken, received, preceding));
             let wearer = if is_stored { before } else { attributed.ok().cloned() };
             // Acknowledge an erased patient's samples that are still on the device, but do not store them.
             let is_erased =
