@@ -33,15 +33,19 @@ pub(super) type Scalar = ConstMontyForm<Order, { U256::LIMBS }>;
 const KEY_WINDOW: u32 = 5;
 const GENERATOR_WINDOW: u32 = 8;
 
+/// The phone app builds its tables at every start and then computes only a few powers. Tables with an eighth of the
+/// rows take about a quarter of the time to build, and make each power two thirds slower.
+const STRIDE: u32 = if cfg!(target_family = "wasm") { 8 } else { 1 };
+
 /// The group used for ElGamal signatures.
 pub(crate) struct SignatureGroup {
     field: Field,
-    generator: FixedBase,
+    generator: FixedBase<STRIDE>,
     public_generator: OddPowers,
 }
 
 impl SignatureGroup {
-    /// Returns the shared instance, building its tables (672 KiB and 48 KiB) on first use.
+    /// Returns the shared instance, building its tables on first use.
     pub(super) fn get() -> &'static Self {
         static GROUP: OnceBox<SignatureGroup> = OnceBox::new();
         GROUP
@@ -83,11 +87,11 @@ impl SignatureGroup {
 /// The group of the KEM, whose generator is 2.
 pub(super) struct KemGroup {
     field: Field,
-    generator: FixedBase,
+    generator: FixedBase<STRIDE>,
 }
 
 impl KemGroup {
-    /// Returns the shared instance, building its table (768 KiB) on first use.
+    /// Returns the shared instance, building its table on first use.
     pub(super) fn get() -> &'static Self {
         static GROUP: OnceBox<KemGroup> = OnceBox::new();
         GROUP.get_or_init(|| {
@@ -112,7 +116,7 @@ impl KemGroup {
     }
 }
 
-/// Builds both groups' exponentiation tables (1.5 MiB, never freed) in advance, so that the first login is not delayed.
+/// Builds both groups' exponentiation tables (up to 1.5 MiB, never freed) in advance, so that the first login is not delayed.
 pub fn prepare() {
     SignatureGroup::get();
     KemGroup::get();

@@ -56,7 +56,7 @@ mod tests {
     };
 
     /// Returns the result of each backend operation and table-based exponentiation, for inputs below p.
-    fn answers<M: Modulus>(p: &Odd<U3072>, [a, b]: [&U3072; 2], e: &U256, f: &U320) -> [U3072; 6] {
+    fn answers<M: Modulus>(p: &Odd<U3072>, [a, b]: [&U3072; 2], e: &U256, f: &U320) -> [U3072; 8] {
         let modulus = M::new(p);
         let (x, y) = (modulus.to_montgomery(a), modulus.to_montgomery(b));
         let bases = [a, b].map(|base| OddPowers::new(&modulus, base, 5));
@@ -65,13 +65,15 @@ mod tests {
             modulus.to_ordinary(&modulus.square(&x)),
             modulus.pow(a, e),
             modulus.pow(b, f),
-            FixedBase::new(&modulus, a, U320::BITS).pow(&modulus, f),
+            FixedBase::<1>::new(&modulus, a, U320::BITS).pow(&modulus, f),
+            FixedBase::<8>::new(&modulus, b, U320::BITS).pow(&modulus, f),
+            FixedBase::<8>::new(&modulus, a, U256::BITS).pow(&modulus, e),
             public_product(&modulus, [(&bases[0], e), (&bases[1], &f.resize())]),
         ]
     }
 
     /// Computes the expected results with num-bigint, which shares no code with either backend.
-    fn expected(p: &Odd<U3072>, [a, b]: [&U3072; 2], e: &U256, f: &U320) -> [U3072; 6] {
+    fn expected(p: &Odd<U3072>, [a, b]: [&U3072; 2], e: &U256, f: &U320) -> [U3072; 8] {
         fn big<const N: usize>(number: &Uint<N>) -> BigUint {
             BigUint::from_bytes_be(&number.to_be_bytes())
         }
@@ -83,6 +85,8 @@ mod tests {
             a.modpow(&e, &p),
             b.modpow(&f, &p),
             a.modpow(&f, &p),
+            b.modpow(&f, &p),
+            a.modpow(&e, &p),
             a.modpow(&e, &p) * b.modpow(&low, &p) % &p,
         ]
         .map(|number| U3072::from_be_hex(&alloc::format!("{number:0768x}")))

@@ -13,13 +13,13 @@ use super::modulus::Modulus;
 const WINDOW: u32 = 5;
 const ROW: usize = 1 << WINDOW;
 
-/// A table of `base ^ (d * 32^i)` for all d < 32, in Montgomery form. Every 5 bits of a secret exponent need one 12 KiB
-/// row and cost one multiplication, with no squaring.
-pub(super) struct FixedBase {
+/// A table of `base ^ (d * 32^(i * STRIDE))` for all d < 32, in Montgomery form. Each 12 KiB row serves `STRIDE` windows
+/// of a secret exponent. A power costs one multiplication per window, plus `5 * (STRIDE - 1)` squarings.
+pub(super) struct FixedBase<const STRIDE: u32> {
     rows: Box<[[U3072; ROW]]>,
 }
 
-impl FixedBase {
+impl<const STRIDE: u32> FixedBase<STRIDE> {
     /// Builds the table for `base` (not in Montgomery form) and exponents of up to `exponent_bits` bits.
     pub(super) fn new(modulus: &impl Modulus, base: &U3072, exponent_bits: u32) -> Self {
         let one = modulus.to_montgomery(&U3072::ONE);
@@ -31,23 +31,32 @@ impl FixedBase {
                 power = modulus.mul(&power, &base);
                 this
             });
-            base = power;
+            base = (1..STRIDE).fold(power, |power, _| shift_window(modulus, power));
             row
         };
-        Self { rows: (0..exponent_bits.div_ceil(WINDOW)).map(row).collect() }
+        Self { rows: (0..exponent_bits.div_ceil(WINDOW * STRIDE)).map(row).collect() }
     }
 
     /// Computes `base ^ exponent` in constant time by reading every table entry. The result is not in Montgomery form.
     pub(super) fn pow<const E: usize>(&self, modulus: &impl Modulus, exponent: &Uint<E>) -> U3072 {
-        let mut shift = 0;
-        let factors = self.rows.iter().map(|row| {
-            let digit = exponent.shr_vartime(shift).as_words().first().copied().unwrap_or(0) % ROW as Word;
-            shift += WINDOW;
-            select(row, digit)
-        });
-        let power = factors.reduce(|power, factor| modulus.mul(&power, &factor)).unwrap_or(U3072::ONE);
-        modulus.to_ordinary(&power)
+        let mut power = None;
+        for window in (0..STRIDE).rev() {
+            power = power.map(|power| shift_window(modulus, power));
+            let shifts = (window * WINDOW..Uint::<E>::BITS).step_by((WINDOW * STRIDE) as usize);
+            for (row, shift) in self.rows.iter().zip(shifts) {
+                let digit =
+                    exponent.shr_vartime(shift).as_words().first().copied().unwrap_or(0) % ROW as Word;
+                let factor = select(row, digit);
+                power = Some(power.map_or(factor, |power| modulus.mul(&power, &factor)));
+            }
+        }
+        power.map_or(U3072::ONE, |power| modulus.to_ordinary(&power))
     }
+}
+
+/// Computes `power ^ 32`, which shifts its exponent left by one window.
+fn shift_window(modulus: &impl Modulus, power: U3072) -> U3072 {
+    (0..WINDOW).fold(power, |power, _| modulus.square(&power))
 }
 
 /// Returns `row[digit]` in constant time: no branch or memory address depends on `digit`.
