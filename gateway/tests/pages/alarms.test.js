@@ -194,6 +194,22 @@ test("VF on standby and a blood pressure with a MAP alarm are highlighted", asyn
   }), ["high", "medium"]);
 });
 
+test("an arrest keeps its own status beside other high-priority alarms", async () => {
+  const accept = (patient) => json("alarms").filter((open) => open.patient === patient && !open.owner && open.call).forEach(({ alarm }) => ward.ask("alarm", "accept", String(alarm)));
+  ward.ask("observe", "P001", "--bp", "60/30");
+  await open("/ward");
+  await shows(".alarm-line", /Patient A/);
+  accept("P001");
+  ward.wearable("W001", "heart", "stop");
+  await shows("li.bed .need", /^NO HEARTBEAT \(not accepted\) · .*\(accepted by/);
+  await inspect("unaccepted-arrest");
+  accept("P001");
+  ward.ask("observe", "P002", "--bp", "60/30");
+  await shows(".alarm-line[data-priority=high] [role=alert]", /Patient B/);
+  await shows(".alarm-line", /Patient A: NO HEARTBEAT \(accepted by/);
+  await inspect("accepted-arrest");
+});
+
 test("the banner counts further unanswered alarms", async () => {
   ward.ask("alarm", "times", "--next", "1s", "--all", "2s", "--nobody", "3s");
   for (const name of ["Patient D", "Patient E"]) ward.ask("observe", json("patient", "add", name).id, "--bp", "60/30");

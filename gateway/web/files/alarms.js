@@ -130,8 +130,9 @@ export function alarmLine() {
     text.hidden = !next;
     if (next) text.setAttribute("href", alarmPath(next));
     const unanswered = open.filter((alarm) => alarm !== next && alarm.call?.with === "unanswered").length;
-    // A less urgent call must not hide an accepted high-priority alarm.
-    const hidden = next?.priority === "high" ? undefined : open.find((alarm) => alarm.priority === "high");
+    // A less urgent call, even of high priority, must not hide an accepted alarm such as an arrest.
+    const worst = open.find((alarm) => alarm.priority === "high");
+    const hidden = worst !== next && worst;
     const others = [open.length > 1 && t("alarm.more", { count: open.length - 1 }), hidden && `${place(hidden)}: ${said(hidden)} (${escalationText(hidden)})`, unanswered && `${t("call.unanswered")} (${unanswered})`];
     setText(all, others.filter(Boolean).join(" · "));
     all.hidden = !all.textContent;

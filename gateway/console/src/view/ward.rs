@@ -350,7 +350,11 @@ fn line(
 /// The shortest form of an alarm with its owner, whose name is cut to `width` columns: `VF (Ann)`.
 fn with_owner(word: &BedLabel, width: usize) -> String {
     let owner = word.owner.as_deref().map(gateway_model::text::short_owner);
-    owner.map_or_else(|| word.terse.clone(), |owner| format!("{} ({})", word.terse, cut(&owner, width)))
+    match owner {
+        Some(owner) => format!("{} ({})", word.terse, cut(&owner, width)),
+        None if word.is_marked_unaccepted => format!("{} (not accepted)", word.terse),
+        None => word.terse.clone(),
+    }
 }
 
 fn tersely<'a>(words: impl Iterator<Item = &'a BedLabel>) -> String {

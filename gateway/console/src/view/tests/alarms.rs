@@ -317,6 +317,19 @@ fn abbreviated_alarms_keep_their_owner() {
 }
 
 #[test]
+fn unaccepted_arrest_never_shares_another_alarms_owner() {
+    let spo2 = alarm_fixture(Condition::TooLow(::alarms::Sign::SpO2), "SpO2 80 < 90");
+    let spo2 = AlarmView { owner: Some("Ann".into()), state: ::alarms::State::Ack, ..spo2 };
+    let needs = vec![alarm_fixture(Condition::NoHeartbeat, "NO HEARTBEAT"), spo2];
+    let bed = PatientView { needs, ..patient("P001") };
+    let words = gateway_model::bed::Bed::new(&bed, std::time::Duration::ZERO).words(START.wall);
+    assert_eq!(words[0].whole(), "NO HEARTBEAT for 7 min (not accepted)");
+    for line in (10..120).map(|width| ward::fitting(&words, width)) {
+        assert!(!line.contains("Ann") || line.contains("(not accepted); SpO2"), "{line}");
+    }
+}
+
+#[test]
 fn banner_never_cuts_the_count_of_other_alarms() {
     let mut ward = ward_with_alarms();
     ward.calls.list.alarms[1].call = Some(::alarms::EscalationStage::Unanswered {});
