@@ -133,7 +133,7 @@ export function alarmLine() {
     // A less urgent call, even of high priority, must not hide an accepted alarm such as an arrest.
     const worst = open.find((alarm) => alarm.priority === "high");
     const hidden = worst !== next && worst;
-    const others = [open.length > 1 && t("alarm.more", { count: open.length - 1 }), hidden && `${place(hidden)}: ${said(hidden)} (${escalationText(hidden)})`, unanswered && `${t("call.unanswered")} (${unanswered})`];
+    const others = [open.length > 1 && t("alarm.more", { count: open.length - 1 }), unanswered && `${t("call.unanswered")} (${unanswered})`, hidden && `${place(hidden)}: ${said(hidden)} (${escalationText(hidden)})`];
     setText(all, others.filter(Boolean).join(" · "));
     all.hidden = !all.textContent;
     const details = next ? [term(next), lasting(next), escalationText(next), telephone(next)].filter(Boolean).join(" · ") : "";
