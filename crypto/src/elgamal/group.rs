@@ -116,7 +116,7 @@ impl KemGroup {
     }
 }
 
-/// Builds both groups' exponentiation tables (up to 1.5 MiB, never freed) in advance, so that the first login is not delayed.
+/// Builds both groups' exponentiation tables (up to 1.5 MiB, never freed), so that the first login is not delayed.
 pub fn prepare() {
     SignatureGroup::get();
     KemGroup::get();

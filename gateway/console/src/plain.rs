@@ -349,13 +349,8 @@ fn describe_bed(bed: &Bed<'_>, now: Now) -> String {
         .unwrap_or_else(|| bed.gaps());
     // Spell out the `!` mark, because screen readers skip punctuation.
     let notes = bed.notes().into_iter().map(|note| note.replace('!', " (beyond its limit)"));
-    let words = words
-        .iter()
-        .map(BedLabel::whole)
-        .chain(notes)
-        .chain(bed.rhythm_note())
-        .collect::<Vec<_>>()
-        .join("; ");
+    let words =
+        BedLabel::in_line(&words).chain(notes).chain(bed.rhythm_note()).collect::<Vec<_>>().join("; ");
     let parts =
         [numbers.join(", "), words, only.unwrap_or_default()].into_iter().filter(|part| !part.is_empty());
     parts.chain(bed.wants_name().then(|| "No name yet".into())).collect::<Vec<_>>().join(". ")

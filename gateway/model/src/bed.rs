@@ -173,8 +173,6 @@ pub struct BedLabel {
     lasts: Option<Duration>,
     /// The name of the person who accepted the alarm.
     pub owner: Option<String>,
-    /// Whether the label says `not accepted`, because a later label's owner could be read as its own.
-    pub is_marked_unaccepted: bool,
     /// A note on the alarm's origin; see [`AlarmView::whence`].
     pub whence: String,
     /// The alarm's priority, if it is high enough to call staff.
@@ -188,16 +186,7 @@ pub struct BedLabel {
 impl BedLabel {
     pub fn new(text: &str, lasts: Option<Duration>) -> Self {
         let text = sanitise_line(text);
-        Self {
-            terse: text.clone(),
-            text,
-            lasts,
-            owner: None,
-            is_marked_unaccepted: false,
-            whence: String::new(),
-            calls: None,
-            ends: "",
-        }
+        Self { terse: text.clone(), text, lasts, owner: None, whence: String::new(), calls: None, ends: "" }
     }
 
     /// Creates the label for an alarm. `later` is the time since the gateway sent the alarm's view.
@@ -252,6 +241,15 @@ impl BedLabel {
         self.with(" for") + &self.whence + &self.taken() + self.ends
     }
 
+    /// The full labels of a bed, to be joined into one line. Alarms before an accepted one say `not accepted`, because
+    /// its owner could be read as theirs.
+    pub fn in_line(labels: &[Self]) -> impl Iterator<Item = String> {
+        let last_accepted = labels.iter().rposition(|label| label.owner.is_some()).unwrap_or(0);
+        labels.iter().enumerate().map(move |(at, label)| {
+            label.whole() + if at < last_accepted && label.owner.is_none() { " (not accepted)" } else { "" }
+        })
+    }
+
     /// A shorter label: `NO HEARTBEAT 7 min (accepted by Ann)`.
     pub fn short(&self) -> String {
         self.with("") + &self.taken()
@@ -282,11 +280,7 @@ impl BedLabel {
     }
 
     fn taken(&self) -> String {
-        match &self.owner {
-            Some(name) => format!(" ({})", text::owner(name)),
-            None if self.is_marked_unaccepted => " (not accepted)".into(),
-            None => String::new(),
-        }
+        self.owner.as_ref().map_or_else(String::new, |name| format!(" ({})", text::owner(name)))
     }
 }
 
@@ -362,10 +356,6 @@ impl<'a> Bed<'a> {
         let PatientView { needs, without, standby_until, vitals_age_ms, .. } = self.patient;
         let lasts = |ms: Option<u64>| ms.map(|ms| Duration::from_millis(ms) + self.later);
         let mut words: Vec<BedLabel> = needs.iter().map(|need| BedLabel::of(need, self.later)).collect();
-        let last_accepted = words.iter().rposition(|word| word.owner.is_some()).unwrap_or(0);
-        for word in words.iter_mut().take(last_accepted) {
-            word.is_marked_unaccepted = word.owner.is_none();
-        }
         if let Some(until) = standby_until {
             // Start the label with the alarm's condition, because a leading time would be misread as the start of the
             // standby.

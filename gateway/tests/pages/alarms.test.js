@@ -201,7 +201,7 @@ test("an arrest keeps its own status beside other high-priority alarms", async (
   await shows(".alarm-line", /Patient A/);
   accept("P001");
   ward.wearable("W001", "heart", "stop");
-  await shows("li.bed .need", /^NO HEARTBEAT \(not accepted\) · .*\(accepted by/);
+  await shows("li.bed .need", /^NO HEARTBEAT · (?!.*accepted by).*60/);
   await inspect("unaccepted-arrest");
   accept("P001");
   ward.ask("observe", "P002", "--bp", "60/30");

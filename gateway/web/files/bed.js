@@ -206,10 +206,8 @@ export function escalationText({ call }) {
  * @returns {{text: string, priority: Priority | null, isTaken: boolean, alarm?: Alarm}[]}
  */
 export function needs(bed) {
-  // A tile joins the texts into one line, where a later alarm's owner could be read as an earlier one's.
-  const lastAccepted = bed.needs.map(({ owner }) => Boolean(owner)).lastIndexOf(true);
-  const found = bed.needs.map((alarm, at) => ({
-    text: said(alarm) + (alarm.owner ? ` (${escalationText(alarm)})` : at < lastAccepted ? ` (${t("alarm.unaccepted")})` : ""),
+  const found = bed.needs.map((alarm) => ({
+    text: said(alarm) + (alarm.owner ? ` (${escalationText(alarm)})` : ""),
     priority: /** @type {Priority | null} */ (alarm.priority),
     isTaken: alarm.owner !== null,
     alarm,

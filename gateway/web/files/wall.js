@@ -2,7 +2,7 @@
 
 import { admit } from "./admission.js";
 import { isUrgent, MARKS, may, place as placeOf } from "./alarms.js";
-import { alarmOf, hasNoSignals, hasOnlyTemperature, heartDevice, hasMqttMonitor, isOngoing, limitsOf, needs, number, oldest, originOf, rank, score, scoreInWords, SIGNS } from "./bed.js";
+import { alarmOf, hasNoSignals, hasOnlyTemperature, heartDevice, hasMqttMonitor, isOngoing, limitsOf, needs, number, oldest, originOf, rank, said, score, scoreInWords, SIGNS } from "./bed.js";
 import { fill, h, refill, setText, svg } from "./dom.js";
 import { anomaly, naming, pressure, pressureAlarm, pressureLabel, wantsName } from "./hospital.js";
 import { pulseSignal, showWaiting } from "./legacy.js";
@@ -240,7 +240,9 @@ function tile(id, resized) {
     const [all, old, isChosen] = [needs(bed), oldest(bed), chosen().includes(id)];
     element.dataset["rank"] = rank(bed) ?? "";
     element.dataset["priority"] = ["high", "medium", "low"].find((priority) => all.some((one) => one.priority === priority)) ?? "";
-    setText(need, [...all.map(({ text }) => text), question(bed), ...(all.length === 0 && nameless.hidden ? missing : [])].filter(Boolean).join(" · "));
+    // Omit owners after an unaccepted alarm, because it would read as accepted too.
+    const texts = all.map(({ text, alarm }, at) => alarm && all.slice(0, at).some(({ isTaken }) => !isTaken) ? said(alarm) : text);
+    setText(need, [...texts, question(bed), ...(all.length === 0 && nameless.hidden ? missing : [])].filter(Boolean).join(" · "));
     need.title = need.textContent ?? "";
     setText(age, old === null ? "" : duration(old));
     signal.hidden = !showSignal(isChosen ? bed : undefined);

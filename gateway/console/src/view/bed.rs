@@ -142,7 +142,7 @@ fn draw_signals(frame: &mut Frame<'_>, [ecg, pulse]: [Rect; 2], bed: &Bed<'_>, c
 fn draw_words(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, cx: Context<'_>) {
     let style = bed.priority().map_or_else(Style::new, |priority| cx.palette.priority(priority));
     let (all, width) = (bed.words(cx.now.wall), usize::from(area.width).saturating_sub(2));
-    let words = all.iter().map(BedLabel::whole).collect::<Vec<_>>().join("; ");
+    let words = BedLabel::in_line(&all).collect::<Vec<_>>().join("; ");
     let words = if columns(&words) <= width { words } else { fitting(&all, width) };
     let words = match bed.origin().filter(|_| words.is_empty() && bed.has_only_temperature()) {
         // Name the insecure link here, because the waveform title that normally does so does not fit.

@@ -350,11 +350,7 @@ fn line(
 /// The shortest form of an alarm with its owner, whose name is cut to `width` columns: `VF (Ann)`.
 fn with_owner(word: &BedLabel, width: usize) -> String {
     let owner = word.owner.as_deref().map(gateway_model::text::short_owner);
-    match owner {
-        Some(owner) => format!("{} ({})", word.terse, cut(&owner, width)),
-        None if word.is_marked_unaccepted => format!("{} (not accepted)", word.terse),
-        None => word.terse.clone(),
-    }
+    owner.map_or_else(|| word.terse.clone(), |owner| format!("{} ({})", word.terse, cut(&owner, width)))
 }
 
 fn tersely<'a>(words: impl Iterator<Item = &'a BedLabel>) -> String {
@@ -365,6 +361,9 @@ fn tersely<'a>(words: impl Iterator<Item = &'a BedLabel>) -> String {
 /// Urgent alarms lose their values and owner before any is hidden, and hidden ones leave a count and priority mark:
 /// `2 more!!!` or `+2!!!`.
 pub(super) fn fitting(words: &[BedLabel], width: usize) -> String {
+    // Omit owners after an unaccepted alarm, because it would read as accepted too.
+    let mut words = words.to_vec();
+    words.iter_mut().skip_while(|word| word.owner.is_some()).for_each(|word| word.owner = None);
     let hidden =
         |count: usize| words.iter().skip(count).filter_map(|word| word.calls).max().map_or("", priority_mark);
     let more = |count: usize| match words.len().saturating_sub(count) {

@@ -91,7 +91,7 @@ fn footnotes(patients: &[PatientView]) -> String {
         let clock = patient.clock_ahead_ms.map(|ahead| format!("app's clock {}", format_clock_offset(ahead)));
         let bed = bed(patient);
         let only = (bed.origin().is_some() && bed.has_only_temperature()).then(|| ONLY_TEMPERATURE.into());
-        let mut words: Vec<String> = bed.words(now).iter().map(BedLabel::whole).chain(bed.notes()).collect();
+        let mut words: Vec<String> = BedLabel::in_line(&bed.words(now)).chain(bed.notes()).collect();
         words.extend(only.into_iter().chain(bed.rhythm_note()).chain(clock));
         if !words.is_empty() {
             let alarm =

@@ -323,10 +323,12 @@ fn unaccepted_arrest_never_shares_another_alarms_owner() {
     let needs = vec![alarm_fixture(Condition::NoHeartbeat, "NO HEARTBEAT"), spo2];
     let bed = PatientView { needs, ..patient("P001") };
     let words = gateway_model::bed::Bed::new(&bed, std::time::Duration::ZERO).words(START.wall);
-    assert_eq!(words[0].whole(), "NO HEARTBEAT for 7 min (not accepted)");
+    let full: Vec<String> = gateway_model::bed::BedLabel::in_line(&words).collect();
+    assert_eq!(full, ["NO HEARTBEAT for 7 min (not accepted)", "SpO2 80 < 90 (accepted by Ann)"]);
     for line in (10..120).map(|width| ward::fitting(&words, width)) {
-        assert!(!line.contains("Ann") || line.contains("(not accepted); SpO2"), "{line}");
+        assert!(!line.contains("Ann"), "{line}");
     }
+    assert_eq!(ward::fitting(&words, 32), "NO HEARTBEAT 7 min; SpO2 80 < 90");
 }
 
 #[test]
