@@ -208,7 +208,12 @@ fn released_patient_data_can_be_erased() {
             (None, None)
         );
         assert_eq!(ward.cli_json(&["vitals", "P002", "--last", "1000000"]), others);
-        assert_eq!(ward.cli_json(&["audit", "verify"])["redacted"] == 0, is_first);
+        // The first release journalled no health data. Rows since the upgrade may hold a new `no_data` alarm.
+        let rows = ward.cli(&["follow", "--reader", "r", "--after", "0", "--once"]).lines;
+        let upgrade = rows.iter().rposition(|row| row["event"] == "started").unwrap();
+        let redacted: Vec<usize> = (0..rows.len()).filter(|at| rows[*at]["what"] == "redacted").collect();
+        assert_eq!(redacted.iter().all(|at| *at > upgrade), is_first, "{redacted:?}");
+        assert_eq!(ward.cli_json(&["audit", "verify"])["redacted"], redacted.len());
         ward.cli(&["journal", "--verify"]).assert_exit(0, &[]);
     }
 }
