@@ -40,6 +40,8 @@ const go = (page, path) => page.evaluate((to) => {
   dispatchEvent(new PopStateEvent("popstate"));
 }, path);
 
+const slow = process.env.VITALWARD_ALARMS_ONLY !== undefined && "slow: run .ci/pages without --alarms";
+
 test("the ward overview shows live vitals and escapes patient names", async () => {
   const page = await owner({ viewport: { width: 1280, height: 720 } });
   const bed = page.locator("li.bed").nth(1);
@@ -338,7 +340,7 @@ test("an off-duty nurse sees guidance instead of duty buttons", async () => {
 
 // Keep this test after the call-for-help tests. On a busy machine it runs so long that P002's hypoxia alarm takes over
 // the banner.
-test("every page is accessible in both themes and languages, and on a phone", async () => {
+test("every page is accessible in both themes and languages, and on a phone", { skip: slow }, async () => {
   for (const [colorScheme, locale, width] of [["dark", "en-US", 1280], ["light", "de-DE", 360]]) {
     const page = await owner({ colorScheme, locale, viewport: { width, height: 740 }, reducedMotion: "reduce" });
     for (const part of PARTS) {
@@ -435,7 +437,7 @@ test("the patient's page shows an emergency alert and calls for help", async () 
   await page.context().close();
 });
 
-test("the API conforms to its OpenAPI description", { skip: process.env.SCHEMATHESIS ? false : "schemathesis is not installed" }, async () => {
+test("the API conforms to its OpenAPI description", { skip: slow || (!process.env.SCHEMATHESIS && "schemathesis is not installed") }, async () => {
   const other = await Ward.open([{ name: "A" }]);
   try {
     const { link } = JSON.parse(other.ask("web", "--json"));
