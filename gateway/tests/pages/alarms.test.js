@@ -200,6 +200,7 @@ test("an arrest keeps its own status beside other high-priority alarms", async (
   await open("/ward");
   await shows(".alarm-line", /Patient A/);
   accept("P001");
+  await shows("li.bed:has-text('Patient A') .need", /SYS 60[^·]*\(accepted by/);
   ward.wearable("W001", "heart", "stop");
   await shows("li.bed .need", /^NO HEARTBEAT · (?!.*accepted by).*60/);
   await inspect("unaccepted-arrest");
@@ -207,6 +208,9 @@ test("an arrest keeps its own status beside other high-priority alarms", async (
   ward.ask("observe", "P002", "--bp", "60/30");
   await shows(".alarm-line[data-priority=high]", /Patient A: NO HEARTBEAT \(accepted by/);
   await inspect("accepted-arrest");
+  await shows("li.bed .need", /^NO HEARTBEAT \(accepted by/);
+  ward.ask("observe", "P001", "--acvpu", "U");
+  await shows("li.bed .need", /^NO HEARTBEAT · (?!.*accepted by)/);
 });
 
 test("the banner counts further unanswered alarms", async () => {

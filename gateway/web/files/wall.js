@@ -240,8 +240,9 @@ function tile(id, resized) {
     const [all, old, isChosen] = [needs(bed), oldest(bed), chosen().includes(id)];
     element.dataset["rank"] = rank(bed) ?? "";
     element.dataset["priority"] = ["high", "medium", "low"].find((priority) => all.some((one) => one.priority === priority)) ?? "";
-    // Omit owners after an unaccepted alarm, because it would read as accepted too.
-    const texts = all.map(({ text, alarm }, at) => alarm && all.slice(0, at).some(({ isTaken }) => !isTaken) ? said(alarm) : text);
+    // Omit an owner if an earlier unaccepted alarm could read as accepted, or a later urgent one could be cut off.
+    const texts = all.map(({ text, alarm }, at) =>
+      alarm && all.some((other, place) => !other.isTaken && (place < at || other.priority !== "low")) ? said(alarm) : text);
     setText(need, [...texts, question(bed), ...(all.length === 0 && nameless.hidden ? missing : [])].filter(Boolean).join(" · "));
     need.title = need.textContent ?? "";
     setText(age, old === null ? "" : duration(old));
