@@ -122,7 +122,7 @@ struct ExportSummary {
     entries: u64,
     samples: u64,
     left_out: Vec<String>,
-    /// Whether any data was omitted because it is unreadable.
+    /// Whether any data was omitted because it is unreadable or not yet stored.
     damaged: bool,
 }
 

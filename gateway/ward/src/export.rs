@@ -1,6 +1,8 @@
 //! Data export, for example for GDPR subject access or data portability. Returns a patient's record in parts, holding
 //! only one part in memory. The export is logged in the journal before any data is returned.
 
+use std::time::Duration;
+
 use base64::{Engine, engine::general_purpose::STANDARD};
 use gateway_model::{
     actor::Actor,
@@ -38,6 +40,9 @@ const TARGET_SAMPLES_PER_PART: usize = 3_000;
 const MESSAGES: u64 = 200;
 /// Attachment bytes per export part. A multiple of three, so that the base64 chunks can be concatenated.
 const PIECE: u32 = 24 * CHUNK;
+/// How long an export waits for the last writes of ended sessions, and how often it checks.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
+const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Selects what to export from a patient's record.
 #[derive(Debug, Clone)]
@@ -84,6 +89,7 @@ impl RecordService<'_> {
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Store`]. Nothing is exported if the journal write fails.
     pub async fn export(self, wanted: ExportScope, by: &Actor) -> Result<(Export, Part), PeopleError> {
+        let is_drained = self.drain_sessions(&wanted.patient).await;
         self.ward.await_journal().await;
         let ExportScope { patient, span, conversation, .. } = wanted.clone();
         let (id, of) = (patient.clone(), span.clone());
@@ -148,6 +154,10 @@ impl RecordService<'_> {
             );
             left_out("any stays, earlier limits and gaps", why)
         }));
+        if !is_drained {
+            let why = "the gateway is still writing them; run gateway status, then export again";
+            entries.push(damaged("possibly the last samples of a disconnected device".into(), why));
+        }
         if was_here {
             let at = time::exactly(&rfc3339(restored));
             let why = format!("at {at} the gateway was restored from an older copy");
@@ -162,6 +172,17 @@ impl RecordService<'_> {
             }
         }));
         Ok((Export { wanted, next: ExportCursor::Entries(0), walk }, Part::new(entries, &[])))
+    }
+
+    /// Waits until the patient's ended sessions have stored their queued samples, which a discharge or revocation does
+    /// not wait for. Returns `false` after a timeout.
+    async fn drain_sessions(self, patient: &PatientId) -> bool {
+        let drained = async {
+            while self.ward.state().sessions.is_draining(patient) {
+                tokio::time::sleep(DRAIN_POLL_INTERVAL).await;
+            }
+        };
+        tokio::time::timeout(DRAIN_TIMEOUT, drained).await.is_ok()
     }
 
     /// Returns the next part of an export.

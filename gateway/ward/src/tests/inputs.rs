@@ -28,12 +28,12 @@ async fn assign(ward: &Ward, patient: &str) {
     inputs.assign(CUFF, &name, &id(patient), event, |_| Ok(())).await.unwrap();
 }
 
-async fn attach(ward: &Ward, patient: &str) -> Feed {
+pub(super) async fn attach(ward: &Ward, patient: &str) -> Feed {
     assign(ward, patient).await;
     ward.inputs().attach(CUFF, "test", Cadence::UNTOLD).await.unwrap().unwrap()
 }
 
-fn shock(ward: &Ward) -> Report {
+pub(super) fn shock(ward: &Ward) -> Report {
     Report {
         taken: ward.now().wall,
         simulated: true,

@@ -4,6 +4,7 @@ mod acceptance;
 mod alarms;
 mod alerts;
 mod consultation;
+mod export;
 mod failover;
 mod guarantees;
 mod help;

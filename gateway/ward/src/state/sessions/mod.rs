@@ -71,8 +71,8 @@ pub(crate) struct Sessions {
     roster: Roster,
     links: super::IdMap<ClientId, Link>,
     absences: BTreeMap<PatientId, Absence>,
-    /// Connections that hold a session. Some may have left the roster already.
-    connections: usize,
+    /// Connections that hold a session, with their patients. Some may have left the roster already.
+    connections: BTreeMap<(ClientId, SessionId), PatientId>,
     /// Revocations that are not stored yet.
     revoked: Vec<Revoked>,
     /// Clients whose stored tokens are rejected because their invalidation could not be saved.
@@ -94,7 +94,7 @@ impl Sessions {
             roster,
             links: super::IdMap::default(),
             absences: BTreeMap::new(),
-            connections: 0,
+            connections: BTreeMap::new(),
             revoked: Vec::new(),
             void_tokens: BTreeSet::new(),
             revoked_certificates: BTreeSet::new(),
@@ -114,6 +114,7 @@ impl Sessions {
         wrap: Option<Secret<purpose::WrapKey>>,
         now: Monotonic,
     ) -> Result<(), Fault> {
+        let (session, patient) = (handle.session, handle.patient.clone());
         match wrap {
             Some(wrap) => self.roster.enter(client.clone(), handle, wrap, now, &mut system_rng())?,
             None => self.roster.insert_session(client.clone(), handle)?,
@@ -123,7 +124,7 @@ impl Sessions {
         if let ClientId::Patient(patient) = client {
             self.absences.remove(patient);
         }
-        self.connections += 1;
+        self.connections.insert((client.clone(), session), patient);
         Ok(())
     }
 
@@ -144,12 +145,19 @@ impl Sessions {
 
     /// Records that a connection has closed. Returns whether its session was still open.
     pub(crate) fn release(&mut self, client: &ClientId, session: SessionId, now: Monotonic) -> bool {
-        self.connections -= 1;
+        self.connections.remove(&(client.clone(), session));
         self.roster.leave(client, session, false, now)
     }
 
-    pub(crate) const fn is_empty(&self) -> bool {
-        self.connections == 0
+    pub(crate) fn is_empty(&self) -> bool {
+        self.connections.is_empty()
+    }
+
+    /// Whether one of the patient's sessions has ended, but may still be storing what it received.
+    pub(crate) fn is_draining(&self, patient: &PatientId) -> bool {
+        self.connections.iter().any(|((client, session), owner)| {
+            owner == patient && self.get(client).is_none_or(|current| current.session != *session)
+        })
     }
 
     pub(crate) fn get(&self, client: &ClientId) -> Option<&SessionHandle> {
