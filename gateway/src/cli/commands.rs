@@ -453,7 +453,8 @@ pub enum CliCommand {
     },
     /// Import patients, staff or a rota from a CSV file, after a preview.
     Import(super::ImportArgs),
-    /// Export a patient's record as HTML, CSV, XLSX, JSON or FHIR. Exits with status 3 if the export is incomplete.
+    /// Export a patient's record as HTML, CSV, XLSX, JSON or FHIR. Exits with status 3 if part of it is damaged
+    /// or still being written.
     Export(ExportArgs),
     /// Permanently erase a discharged patient's record. Exits with status 3 if data remains on the disk, in the backup
     /// or on the replica.
