@@ -17,7 +17,7 @@ use tokio::runtime::Runtime;
 use crate::{
     incarnations::begin_incarnation,
     support::{
-        TestHost, Ward,
+        Program, TestHost, Ward,
         program::path_of,
         region::{Clinic, Region, is_installed, print_uncaptured},
         until,
@@ -73,6 +73,20 @@ fn records_arrive_once_when_nats_nodes_are_killed() {
     region.assert_received_once(&north, "kill -9 of 2 of 3 nodes");
 }
 
+/// Waits until one of two central servers stands by, and returns the index of the other. Either can get the writer
+/// lock, because a server releases it whenever it has to wait for NATS.
+#[track_caller]
+fn writer(servers: &[Program], clinic: &Clinic) -> usize {
+    let stands_by = |server: &Program| {
+        let state = server.all(&json!({"event": "part", "part": "intake"})).pop();
+        state.is_some_and(|state| state["trouble"].to_string().contains("another central is writing"))
+    };
+    clinic.until("exactly one server stands by", || {
+        let (first, second) = (stands_by(&servers[0]), stands_by(&servers[1]));
+        (first != second).then_some(usize::from(first))
+    })
+}
+
 #[test]
 fn records_arrive_once_after_server_crashes_and_stream_loss() {
     let Some(mut region) = Region::open() else { return };
@@ -87,23 +101,22 @@ fn records_arrive_once_after_server_crashes_and_stream_loss() {
     };
 
     let second = region.spot.start("central", &["--config", region.stage.settings().to_str().unwrap()]);
-    second.wait_for("the second server to stand by", |line| {
-        line["trouble"].to_string().contains("another central is writing")
-    });
+    let mut servers = vec![region.central.take().unwrap(), second];
+    writer(&servers, &north);
 
     // Lock the cursor table, so that the server is killed after inserting rows but before committing.
     let hold = "BEGIN; SET LOCAL statement_timeout = '120s'; LOCK lives IN SHARE MODE; DO $$ BEGIN
                 WHILE NOT EXISTS (SELECT FROM pg_class WHERE relname = 'go_on') LOOP PERFORM pg_sleep(0.05); END LOOP; END $$; COMMIT";
-    let Region { central, stage, .. } = &mut region;
+    let stage = &region.stage;
     std::thread::scope(|scope| {
         scope.spawn(|| stage.ask(hold).unwrap());
         north.sends_while(|| {});
         let waits = "SELECT 1 FROM pg_locks WHERE NOT granted AND relation = 'lives'::regclass";
         north.until("central waits in its transaction", || (stage.ask(waits).unwrap() == "1").then_some(()));
-        central.take().unwrap().kill();
+        servers.remove(writer(&servers, &north)).kill();
         stage.ask("CREATE TABLE go_on ()").unwrap();
     });
-    region.central = Some(second);
+    region.central = servers.pop();
     region.assert_received_once(&north, "kill -9 of central before a commit");
 
     assert_eq!(region.stage.ask("SELECT sync_state FROM pg_stat_replication").unwrap(), "quorum");
