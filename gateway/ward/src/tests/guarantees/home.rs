@@ -116,6 +116,17 @@ async fn stalled_disk_delays_no_home_alarm_and_confirms_nothing() {
 }
 
 #[tokio::test]
+async fn discharge_stores_a_reading_that_waits_for_its_retry() {
+    let mut scene = Scene::at_home().await;
+    let upload = scene.reading(0, SHOCK);
+    scene.ward.home().receive(&id("P001"), &upload).unwrap();
+    scene.skip(1);
+    scene.ward.admissions().discharge(&id("P001"), &by()).await.unwrap();
+    scene.ward.home().retry().await;
+    assert_eq!(scene.stored().await, 1);
+}
+
+#[tokio::test]
 async fn app_and_ward_agree_on_every_value_at_any_age_and_on_standby() {
     let mut scene = Scene::at_home().await;
     scene.limit(json!({"sp_o2": "88..92"})).await;
