@@ -48,12 +48,15 @@ fn resume_from_suspend_marks_vitals_stale_and_reconnects() {
 
 #[test]
 fn alert_age_includes_time_in_suspend() {
-    let (ward, clock) = (Ward::open(), AdjustableClock::new());
+    let [clock, gateways] = [AdjustableClock::new(), AdjustableClock::new()];
+    let ward = Ward::launched(TestHost::new().with(&gateways), &[], &[]);
     let computer = TestHost::new().with(&clock);
     let patient = pair(&ward, &computer, "patient");
     patient.signal("STOP");
     ward.alert(&["Leave the building", "--wait", "0ms"]);
     clock.set(0, 18);
+    // The client may drop its silent session before it reads the alert, and then gets the time from a new login.
+    gateways.set(18, 0);
     patient.signal("CONT");
     let alert = patient.wait(&json!({"event": "alert", "text": "Leave the building"}));
     assert!(alert["age_ms"].as_u64() >= Some(18_000), "{alert}");
