@@ -193,24 +193,26 @@ impl State {
         }
     }
 
+    /// An alarm with its priority mark, location, telephone number and owner.
+    pub(crate) fn alarm_line(&self, alarm: &AlarmView) -> String {
+        let (room, name) = self.alarm_location(alarm);
+        let person = self.people.iter().find(|person| alarm.patient.as_ref() == Some(&person.id));
+        let phone = alarm.phone.as_ref().or_else(|| person?.phone.as_ref());
+        let phone = phone.map(|phone| format!(", telephone {phone}")).unwrap_or_default();
+        let owner = alarm.owner.as_ref().map(|owner| format!(", accepted by {owner}")).unwrap_or_default();
+        let place = Vec::from_iter(room.into_iter().chain([name])).join(", ");
+        let mark = gateway_model::text::priority_mark(alarm.priority);
+        sanitise_line(&format!("{mark} {place}: {}{phone}{owner}", alarm.text))
+    }
+
     /// A heading and one line per open alarm, for staff who must follow them up without the gateway.
     pub(crate) fn last_known_alarms(&self) -> Vec<String> {
         let mut alarms = Vec::from_iter(&self.calls.list.alarms);
         alarms.sort_by_key(|alarm| std::cmp::Reverse(alarm.priority));
-        let line = |alarm: &AlarmView| {
-            let (room, name) = self.alarm_location(alarm);
-            let person = self.people.iter().find(|person| alarm.patient.as_ref() == Some(&person.id));
-            let phone = alarm.phone.as_ref().or_else(|| person?.phone.as_ref());
-            let phone = phone.map(|phone| format!(", telephone {phone}")).unwrap_or_default();
-            let owner =
-                alarm.owner.as_ref().map(|owner| format!(", accepted by {owner}")).unwrap_or_default();
-            let place = Vec::from_iter(room.into_iter().chain([name])).join(", ");
-            let mark = gateway_model::text::priority_mark(alarm.priority);
-            sanitise_line(&format!("{mark} {place}: {}{phone}{owner}", alarm.text))
-        };
         let simulated = if self.is_simulated() && !self.is_partly_simulated() { ", SIMULATED" } else { "" };
         let heading = format!("Last known alarms ({}{simulated}), NOT UPDATED:", alarms.len());
-        (!alarms.is_empty()).then_some(heading).into_iter().chain(alarms.into_iter().map(line)).collect()
+        let lines = alarms.iter().map(|alarm| self.alarm_line(alarm));
+        (!alarms.is_empty()).then_some(heading).into_iter().chain(lines).collect()
     }
 
     /// The title of the dialog that asks which staff member is making a request.

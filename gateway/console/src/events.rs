@@ -116,7 +116,7 @@ impl Entry {
                 (Tone::Plain, format!("{} closed", who(client)))
             }
             H::Disconnected { client, asleep: true, .. } => {
-                (Tone::Plain, format!("{} closed the app", who(client)))
+                (Tone::Plain, format!("{} closed on the phone", who(client)))
             }
             H::Disconnected { client, .. } => (Tone::Warning, format!("{} offline", who(client))),
             H::Receipt { patient, alert, .. } => {

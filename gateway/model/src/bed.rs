@@ -204,6 +204,12 @@ impl BedLabel {
         };
         let terse = match alarm.condition {
             _ if alarm.state == State::Latched => sanitise_line(&text),
+            // The row has no current value that would show how abnormal a single reading is.
+            Condition::TooLow(sign) | Condition::TooHigh(sign)
+                if let (Some(Latch::SingleReading), Some(value)) = (alarm.course.latch, alarm.value) =>
+            {
+                format!("{} {value}", sign.label())
+            }
             Condition::TooLow(sign) => format!("{} low", sign.label()),
             Condition::TooHigh(sign) => format!("{} high", sign.label()),
             Condition::Rhythm(Arrhythmia::VentricularFibrillation) if alarm.is_ongoing() => VF.into(),

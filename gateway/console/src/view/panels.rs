@@ -1,4 +1,5 @@
-//! Draws the panels below the beds: gateway warnings, the selected bed's trends, broadcasts and the event log.
+//! Draws the panels below the beds: alarms without a bed, gateway warnings, the selected bed's trends, broadcasts and
+//! the event log.
 
 use std::time::Duration;
 
@@ -33,7 +34,7 @@ use crate::{
     trends::{middles, points, typical_range},
 };
 
-/// Maximum number of lines for gateway warnings.
+/// Maximum number of lines for gateway warnings, and for alarms without a bed.
 const MAX_WARNING_LINES: usize = 3;
 /// Minimum height of the event log at which an entry may wrap to two lines.
 const TALL: u16 = 14;
@@ -43,7 +44,8 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) {
     let width = usize::from(area.width);
     let about =
         cx.state.about.iter().flat_map(|text| Row::after(vec![Span::raw(" ")], text, strong()).lines(width));
-    let worries: Vec<Line<'_>> = gateway_warnings(width, cx).into_iter().chain(about).collect();
+    let worries: Vec<Line<'_>> =
+        alarms_without_a_bed(width, cx).into_iter().chain(gateway_warnings(width, cx)).chain(about).collect();
     let [above, area] = Layout::vertical([Length(cells(worries.len())), Fill(1)]).areas(area);
     frame.render_widget(Paragraph::new(worries), above);
     let [left, right] = if cx.state.is_wide {
@@ -74,6 +76,24 @@ pub(super) fn titled(title: &str, palette: Palette) -> Block<'static> {
     let title =
         Line::from(vec![Span::styled("── ", palette.faint()), Span::styled(format!("{title} "), strong())]);
     Block::new().borders(Borders::TOP).border_style(palette.faint()).title(title)
+}
+
+/// The unaccepted alarms of discharged patients, who have no row. The banner may be showing another alarm.
+fn alarms_without_a_bed(width: usize, cx: Context<'_>) -> Vec<Line<'static>> {
+    let Context { state, palette, .. } = cx;
+    let mut lines: Vec<Line<'_>> = state
+        .calls
+        .unaccepted()
+        .filter(|alarm| alarm.patient.as_deref().is_some_and(|id| state.patient(id).is_none()))
+        .map(|alarm| {
+            Line::styled(
+                cut(&format!(" {}", state.alarm_line(alarm)), width),
+                palette.highlight(alarm.priority),
+            )
+        })
+        .collect();
+    shorten(&mut lines, MAX_WARNING_LINES, "all: gateway alarms", width);
+    lines
 }
 
 /// The gateway's warnings. They are drawn below the beds, so that a new warning never moves a bed.

@@ -332,6 +332,35 @@ fn unaccepted_arrest_never_shares_another_alarms_owner() {
 }
 
 #[test]
+fn abbreviated_single_reading_keeps_its_value() {
+    let mut spo2 = alarm_fixture(Condition::TooLow(::alarms::Sign::SpO2), "SpO2 79 < 90, single reading");
+    (spo2.value, spo2.course.latch) = (Some(79.0), Some(::alarms::Latch::SingleReading));
+    let words = [spo2, alarm_fixture(Condition::Help, "CALLS FOR HELP")]
+        .map(|alarm| AlarmView { priority: Priority::High, ..alarm })
+        .map(|alarm| gateway_model::bed::BedLabel::of(&alarm, std::time::Duration::ZERO));
+    assert_eq!(ward::fitting(&words, 20), "SpO2 79; HELP");
+}
+
+#[test]
+fn discharged_patients_alarm_is_listed_beside_a_more_urgent_one() {
+    let mut ward = ward_with_alarms();
+    let mut list = ward.calls.list.clone();
+    list.alarms.push(AlarmView {
+        alarm: 99,
+        patient: Some("P099".into()),
+        name: Some("Name 99".into()),
+        room: Some("99".into()),
+        priority: Priority::High,
+        ..alarm_fixture(Condition::TooLow(::alarms::Sign::SpO2), "SpO2 82 < 90, discharged")
+    });
+    ward.apply_event(WardEvent::Alarms(list), START);
+    for size in [(80, 24), (120, 40)] {
+        let parts = ["!!! room 3, Name 3: NO HEARTBEAT", "!!! room 99, Name 99: SpO2 82 < 90, discharged"];
+        assert_shows(&drawn(&mut ward, size, START), &parts);
+    }
+}
+
+#[test]
 fn banner_never_cuts_the_count_of_other_alarms() {
     let mut ward = ward_with_alarms();
     ward.calls.list.alarms[1].call = Some(::alarms::EscalationStage::Unanswered {});
