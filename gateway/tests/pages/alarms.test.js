@@ -206,7 +206,7 @@ test("an arrest keeps its own status beside other high-priority alarms", async (
   await inspect("unaccepted-arrest");
   accept("P001");
   ward.ask("observe", "P002", "--bp", "60/30");
-  await shows(".alarm-line[data-priority=high]", /Patient A: NO HEARTBEAT \(accepted by/);
+  await shows(".alarm-line[data-priority=high] a:not([href='/alarms'])", /Patient A: NO HEARTBEAT \(accepted by/);
   await inspect("accepted-arrest");
   await shows("li.bed .need", /^NO HEARTBEAT \(accepted by/);
   ward.ask("observe", "P001", "--acvpu", "U");
@@ -217,6 +217,6 @@ test("the banner counts further unanswered alarms", async () => {
   ward.ask("alarm", "times", "--next", "1s", "--all", "2s", "--nobody", "3s");
   for (const name of ["Patient D", "Patient E"]) ward.ask("observe", json("patient", "add", name).id, "--bp", "60/30");
   await open("/");
-  await shows(".alarm-line", /more · UNANSWERED \(\d+\)/);
+  await shows(".alarm-line", /more \(\d+ UNANSWERED\)/);
   await inspect("unanswered");
 });

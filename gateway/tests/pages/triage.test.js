@@ -173,6 +173,12 @@ test("a bed's notes omit a normal typed value beside a live one", async (t) => {
   assert.doesNotMatch(await page.locator(".monitoring", { hasText: "BP 120/80" }).innerText(), /SpO₂ 97/);
 });
 
+test("an abnormal spot reading has its alarm's colour on the worklist", async (t) => {
+  const page = await nurse(t, SIZES[1]);
+  const value = page.locator("tr", { hasText: "P011" }).locator("td.sign span", { hasText: "39.6" });
+  assert.equal(await value.getAttribute("data-alarm"), "medium");
+});
+
 test("a search or filter says that it hides urgent patients", async (t) => {
   const page = await nurse(t, SIZES[1]);
   await page.goto("/bed/P010");

@@ -113,11 +113,11 @@ export const needsList = (list) => keyedList(list, (/** @type {Need} */ { text, 
 /** @returns {HTMLElement} */
 export function alarmLine() {
   // Keep the duration outside the live region, or screen readers would repeat the alarm every second.
-  const [text, more, all] = [h("a"), h("span"), h("a", { href: "/alarms" })];
+  const [text, more, all, gap, accepted] = [h("a"), h("span"), h("a", { href: "/alarms" }), h("span", {}, " · "), h("a")];
   const [take, pass] = [answerButton(t("alarm.take"), (alarm) => answer(alarm, "take_alarm")), answerButton(t("alarm.pass"), (alarm) => answer(alarm, "pass_alarm"))];
   take.button.className = "main";
   const silence = h("button", { type: "button", hidden: !may("alarms"), onclick: () => attempt(() => ask("silence", { time_ms: live.calls.silent_ms ? 0 : 120_000 })) });
-  const line = h("section", { class: "alarm-line", "aria-label": t("alarm.line") }, h("div", {}, h("p", { role: "alert" }, text), h("p", {}, more, all)), h("div", { class: "buttons" }, take.button, pass.button, silence));
+  const line = h("section", { class: "alarm-line", "aria-label": t("alarm.line") }, h("div", {}, h("p", { role: "alert" }, text), h("p", {}, more, all, gap, accepted)), h("div", { class: "buttons" }, take.button, pass.button, silence));
   live.watch(() => {
     const { alarms, silent_ms: silent } = live.calls;
     const open = alarms.filter(isUrgent);
@@ -132,9 +132,12 @@ export function alarmLine() {
     const unanswered = open.filter((alarm) => alarm !== next && alarm.call?.with === "unanswered").length;
     // A less urgent call, even of high priority, must not hide an accepted alarm such as an arrest.
     const worst = open.find((alarm) => alarm.priority === "high");
-    const hidden = worst !== next && worst;
-    const others = [open.length > 1 && t("alarm.more", { count: open.length - 1 }), unanswered && `${t("call.unanswered")} (${unanswered})`, hidden && `${place(hidden)}: ${said(hidden)} (${escalationText(hidden)})`];
-    setText(all, others.filter(Boolean).join(" · "));
+    const other = worst === next ? undefined : worst;
+    setText(accepted, other ? `${place(other)}: ${said(other)} (${escalationText(other)})` : "");
+    [gap.hidden, accepted.hidden] = [!other, !other];
+    if (other) accepted.setAttribute("href", alarmPath(other));
+    // The brackets tie the count to the other alarms, so that it cannot be read as the accepted alarm's status.
+    setText(all, open.length > 1 ? t("alarm.more", { count: open.length - 1 }) + (unanswered ? ` (${unanswered} ${t("call.unanswered")})` : "") : "");
     all.hidden = !all.textContent;
     const details = next ? [term(next), lasting(next), escalationText(next), telephone(next)].filter(Boolean).join(" · ") : "";
     setText(more, details + (details && !all.hidden ? " · " : ""));

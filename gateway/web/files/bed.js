@@ -67,6 +67,13 @@ export function limitsOf(bed, { limit }) {
   return (low && high ? `${low}–${high}` : low ? `≥${low}` : `≤${high}`) + (bed?.own_limits?.some((own) => own.sign === limit) ? "*" : "");
 }
 
+/** A sign's name in alarm conditions. @param {Schemas["Sign"]} sign */
+const conditionName = (sign) => (sign === "sp_o2" ? "spo2" : sign);
+
+/** The highlight of an abnormal spot reading: the priority of its sign's alarm, if one is open. @param {Patient} bed @param {Schemas["Sign"]} sign */
+export const spotAlarm = (bed, sign) =>
+  bed.needs.find(({ condition }) => ["low", "high", "observed"].some((kind) => condition === `${conditionName(sign)}_${kind}`))?.priority ?? "beyond";
+
 /** Whether an alarm's condition is present now. @param {Alarm} alarm */
 export const isOngoing = ({ state, settling }) => state !== "latched" && !settling;
 
@@ -78,7 +85,7 @@ export const isOngoing = ({ state, settling }) => state !== "latched" && !settli
 export function alarmOf(bed, { limit }) {
   // A cardiac arrest must not look normal while standby suspends its alarm.
   if (bed && limit === "heart_rate" && ["ventricular fibrillation", "asystole"].includes(rhythmOf(bed)?.finding ?? "")) return "high";
-  const name = limit === "sp_o2" ? "spo2" : limit;
+  const name = conditionName(limit);
   const arrests = limit === "heart_rate" ? ["no_heartbeat", "ventricular_fibrillation"] : [];
   return bed?.needs.find((alarm) => isOngoing(alarm) && !alarm.latch && [`${name}_low`, `${name}_high`, ...arrests].includes(alarm.condition))?.priority
     ?? (bed?.beyond?.includes(limit) ? "beyond" : "");

@@ -3,7 +3,7 @@
 import { admit } from "./admission.js";
 import { alarmPath, isUrgent, MARKS, may, me } from "./alarms.js";
 import { ask } from "./api.js";
-import { age as ageOf, alarmOf, needs, number, oldest, originOf, score, scoreInWords, SIGNS } from "./bed.js";
+import { age as ageOf, alarmOf, needs, number, oldest, originOf, score, scoreInWords, SIGNS, spotAlarm } from "./bed.js";
 import { fill, h, keyedList, setText } from "./dom.js";
 import { pressure, pressureLabel } from "./hospital.js";
 import * as live from "./live.js";
@@ -105,7 +105,7 @@ function row({ id }) {
       const spot = text === "--" && bed.without === "no_wearable" ? spots.find((one) => one.sign === sign.limit) : undefined;
       spots = spots.filter((one) => one !== spot);
       setText(value, spot ? `${spot.value}${spot.beyond ? "!" : ""}` : text + mark);
-      value.dataset["alarm"] = spot?.beyond ? "beyond" : alarmOf(bed, sign);
+      value.dataset["alarm"] = spot?.beyond ? spotAlarm(bed, sign.limit) : alarmOf(bed, sign);
       const isAlarmOff = bed.no_alarm?.includes(sign.limit);
       setText(note, [spot && spotNote(bed, spot), isSkin && t("skin"), isAlarmOff && t("no_alarm")].filter(Boolean).join(", "));
     }
