@@ -175,6 +175,7 @@ test("a bed's notes omit a normal typed value beside a live one", async (t) => {
 
 test("an abnormal spot reading has its alarm's colour on the worklist", async (t) => {
   const page = await nurse(t, SIZES[1]);
+  await navigate(page, "Worklist");
   const value = page.locator("tr", { hasText: "P011" }).locator("td.sign span", { hasText: "39.6" });
   assert.equal(await value.getAttribute("data-alarm"), "medium");
 });
