@@ -86,10 +86,8 @@ fn alarms_without_a_bed(width: usize, cx: Context<'_>) -> Vec<Line<'static>> {
         .unaccepted()
         .filter(|alarm| alarm.patient.as_deref().is_some_and(|id| state.patient(id).is_none()))
         .map(|alarm| {
-            Line::styled(
-                cut(&format!(" {}", state.alarm_line(alarm)), width),
-                palette.highlight(alarm.priority),
-            )
+            let text = cut(&format!(" {}", state.alarm_line(alarm)), width);
+            Line::from(Span::styled(text, palette.highlight(alarm.priority)))
         })
         .collect();
     shorten(&mut lines, MAX_WARNING_LINES, "all: gateway alarms", width);
