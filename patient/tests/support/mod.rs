@@ -198,8 +198,9 @@ impl Ward {
                 read = stream.read(&mut up) => match read {
                     Ok(count @ 1..) => {
                         self.heard.fetch_add(count, Ordering::SeqCst);
-                        if !self.deaf.load(Ordering::SeqCst) && wire.write_all(&up[..count]).await.is_err() {
-                            break;
+                        if !self.deaf.load(Ordering::SeqCst) {
+                            // If the gateway has closed, the other branch still has to deliver its last message.
+                            wire.write_all(&up[..count]).await.ok();
                         }
                     }
                     _ => break,
