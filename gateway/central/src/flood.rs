@@ -14,7 +14,7 @@ use region::{ALL_RECORDS, Name, UploadRate};
 use serde_json::{Value, json};
 use tokio_postgres::Client;
 
-use crate::{database, intake::STREAM};
+use crate::{database, intake::STREAM, stream_timeout::StreamTimeout};
 
 /// The kind of the operator warning. Its timestamp also starts the suspension, which therefore survives a restart.
 pub(crate) const NOTE: &str = "flood";
@@ -27,17 +27,22 @@ const SUSPENDED: &str = "
     WHERE abs(extract(epoch FROM now()) * 1000 - (notes -> $1::text ->> 0)::bigint) < $2::float8 * 1000";
 
 /// Measures each clinic's rate and applies suspensions to the stream.
-pub(crate) struct FloodGuard {
+pub(crate) struct FloodGuard<'a> {
     nats: jetstream::Context,
+    replies: &'a StreamTimeout,
     rates: BTreeMap<Name, UploadRate>,
     suspended: BTreeSet<Name>,
     /// The subjects that the stream currently accepts.
     subjects: Vec<String>,
 }
 
-impl FloodGuard {
-    pub(crate) const fn new(nats: jetstream::Context, subjects: Vec<String>) -> Self {
-        Self { nats, rates: BTreeMap::new(), suspended: BTreeSet::new(), subjects }
+impl<'a> FloodGuard<'a> {
+    pub(crate) const fn new(
+        nats: jetstream::Context,
+        replies: &'a StreamTimeout,
+        subjects: Vec<String>,
+    ) -> Self {
+        Self { nats, replies, rates: BTreeMap::new(), suspended: BTreeSet::new(), subjects }
     }
 
     pub(crate) fn is_suspended(&self, clinic: &Name) -> bool {
@@ -92,8 +97,8 @@ impl FloodGuard {
 
     async fn request(&self, operation: &str, body: &Value) -> anyhow::Result<Value> {
         const FAILED: &str = "cannot suspend or resume a flooding clinic's records; retrying";
-        let reply: Value =
-            self.nats.request(format!("STREAM.{operation}.{STREAM}"), body).await.context(FAILED)?;
+        let request = self.nats.request(format!("STREAM.{operation}.{STREAM}"), body);
+        let reply: Value = self.replies.limit(request).await.context(FAILED)?;
         if let Some(error) = reply.get("error") {
             bail!("{FAILED}: {error}");
         }

@@ -17,6 +17,7 @@ use crate::{
     Shared, database,
     flood::{self, FloodGuard},
     settings::Settings,
+    stream_timeout::{self, StreamTimeout},
     writer::{ReceivedBatch, Writer},
 };
 
@@ -27,25 +28,27 @@ pub(crate) const CONSUMER: &str = "central";
 /// Maximum messages per database transaction.
 pub(crate) const MAX_BATCH_MESSAGES: usize = 200;
 const BATCH_WINDOW: Duration = Duration::from_millis(500);
-/// Timeout for a reply from the stream's leader. Requests sent during a leader election get no reply.
-const STREAM_TIMEOUT: Duration = Duration::from_secs(2);
+/// The client library abandons a fetch this long after its window has ended.
+const FETCH_GRACE: Duration = Duration::from_secs(5);
 /// Timeout for a database commit.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {
-    let settings = &shared.settings;
-    let nats = jetstream(settings).await?;
-    let stream = nats.get_or_create_stream(stream(settings)).await.context(
+    let (settings, replies) = (&shared.settings, &shared.stream_timeout);
+    let mut nats = jetstream(settings).await?;
+    // `replies` limits each request instead.
+    nats.set_timeout(COMMIT_TIMEOUT);
+    let stream = replies.limit(nats.get_or_create_stream(stream(settings))).await.context(
         "cannot open the stream (a majority of NATS nodes must be running; a new stream needs as many nodes as replicas, each with room for stream_megabytes)",
     )?;
     let mut writer = Writer::new(database::open(settings).await?, settings.keep).await?;
-    let mut guard = FloodGuard::new(nats, stream.cached_info().config.subjects.clone());
+    let mut guard = FloodGuard::new(nats, replies, stream.cached_info().config.subjects.clone());
     guard.apply_suspensions(&writer.db).await?;
-    let (mut consumer, mut delivered) = (recreate_consumer(&stream).await?, 0);
+    let (mut consumer, mut delivered) = (recreate_consumer(&stream, replies).await?, 0);
     loop {
         shared.report_task_health(PART, None);
         let check = |message: &Message| if settings.limits_rate { guard.check(message) } else { Ok(None) };
-        let (messages, flooding) = next(&consumer, &mut delivered, check).await.context(
+        let (messages, flooding) = next(&consumer, replies, &mut delivered, check).await.context(
             "cannot fetch the next NATS messages; restarting from the oldest message in the stream",
         )?;
         if let Some(clinic) = flooding.as_ref().filter(|clinic| !guard.is_suspended(clinic)) {
@@ -59,14 +62,14 @@ pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {
         }
         applied?;
         if let Some(clinic) = flooding {
-            let newest = stream.get_last_raw_message_by_subject(&clinic.records()).await;
+            let newest = replies.limit(stream.get_last_raw_message_by_subject(&clinic.records())).await;
             guard.purge(&clinic).await?;
             // The newest batch reveals the hole, so the gateway rewinds during its suspension. Otherwise it would spend
             // its next burst on batches beyond the hole.
             if let Ok(newest) = newest {
                 commit(&shared, &mut writer, &[ReceivedBatch::new(clinic, &newest.payload)]).await?;
             }
-            (consumer, delivered) = (recreate_consumer(&stream).await?, 0);
+            (consumer, delivered) = (recreate_consumer(&stream, replies).await?, 0);
         }
     }
 }
@@ -97,7 +100,7 @@ async fn commit(shared: &Shared, writer: &mut Writer, batches: &[ReceivedBatch])
 
 pub(crate) async fn jetstream(settings: &Settings) -> anyhow::Result<jetstream::Context> {
     let mut context = jetstream::new(settings.login.connect().await.map_err(|why| anyhow!(why))?);
-    context.set_timeout(STREAM_TIMEOUT);
+    context.set_timeout(stream_timeout::SHORTEST);
     Ok(context)
 }
 
@@ -117,16 +120,16 @@ fn stream(settings: &Settings) -> Config {
 
 /// Recreates the JetStream consumer. The old one would withhold its unacknowledged messages, which would then appear to
 /// be lost.
-async fn recreate_consumer(stream: &Stream) -> anyhow::Result<PullConsumer> {
+async fn recreate_consumer(stream: &Stream, replies: &StreamTimeout) -> anyhow::Result<PullConsumer> {
     // Ignore errors: the consumer may not exist, and the sequence check detects one that was not deleted.
-    stream.delete_consumer(CONSUMER).await.ok();
+    replies.limit(stream.delete_consumer(CONSUMER)).await.ok();
     let config = pull::Config {
         durable_name: Some(CONSUMER.into()),
         ack_wait: 2 * COMMIT_TIMEOUT,
         ..pull::Config::default()
     };
-    stream
-        .create_consumer(config)
+    replies
+        .limit(stream.create_consumer(config))
         .await
         .context("cannot read the stream (a majority of NATS nodes must be running)")
 }
@@ -135,17 +138,14 @@ async fn recreate_consumer(stream: &Stream) -> anyhow::Result<PullConsumer> {
 /// `check` returns a flooding clinic, and returns that clinic too.
 async fn next(
     consumer: &PullConsumer,
+    replies: &StreamTimeout,
     delivered: &mut u64,
     mut check: impl FnMut(&Message) -> anyhow::Result<Option<Name>>,
 ) -> anyhow::Result<(Vec<Message>, Option<Name>)> {
-    let mut batch =
-        consumer.batch().max_messages(MAX_BATCH_MESSAGES).expires(BATCH_WINDOW).messages().await?;
+    let window = replies.current().saturating_sub(FETCH_GRACE).max(BATCH_WINDOW);
+    let mut batch = consumer.batch().max_messages(MAX_BATCH_MESSAGES).expires(window).messages().await?;
     let mut messages = Vec::new();
-    while let Some(message) = timeout(STREAM_TIMEOUT, batch.try_next())
-        .await
-        .context("timed out")?
-        .map_err(|error| anyhow!(error))?
-    {
+    while let Some(message) = replies.limit(batch.try_next()).await? {
         *delivered += 1;
         let number = message.info().map_err(|error| anyhow!(error))?.consumer_sequence;
         ensure!(number == *delivered, "a message from the NATS stream was lost in delivery");
@@ -155,7 +155,7 @@ async fn next(
         messages.push(message);
     }
     if messages.is_empty() {
-        let info = consumer.get_info().await?;
+        let info = replies.limit(consumer.get_info()).await?;
         ensure!(
             info.delivered.consumer_sequence == *delivered,
             "a message from the NATS stream was lost in delivery"

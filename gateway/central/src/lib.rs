@@ -20,6 +20,7 @@ mod retention;
 mod rows;
 pub mod settings;
 pub mod status;
+mod stream_timeout;
 pub mod tokens;
 mod web;
 mod writer;
@@ -36,7 +37,7 @@ use host::{Clock, events::EventLines, exit::ExitError};
 use serde_json::json;
 use tokio::task::JoinSet;
 
-use crate::settings::Settings;
+use crate::{settings::Settings, stream_timeout::StreamTimeout};
 
 #[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::local_cluster as stage;
@@ -60,6 +61,7 @@ struct Shared {
     lines: EventLines,
     /// The current error, if any, of each task that has reported its state.
     task_errors: Mutex<BTreeMap<&'static str, Option<String>>>,
+    stream_timeout: StreamTimeout,
 }
 
 impl Central {
@@ -68,7 +70,12 @@ impl Central {
     /// # Errors
     /// Fails if the web port is in use or the token cannot be read.
     pub async fn start(settings: Settings, lines: EventLines, _clock: Clock) -> Result<Self, ExitError> {
-        let shared = Arc::new(Shared { settings, lines, task_errors: Mutex::default() });
+        let shared = Arc::new(Shared {
+            settings,
+            lines,
+            task_errors: Mutex::default(),
+            stream_timeout: StreamTimeout::default(),
+        });
         let pages = web::WebServer::open(&shared).await?;
         let web = pages.as_ref().map(|pages| pages.address);
         shared
