@@ -17,17 +17,14 @@ impl ReadTx<'_> {
     /// `earliest` reading, but follows any earlier assignment. A wrong-patient mark extends up to this time.
     ///
     /// # Errors
-    /// [`StoreError::UnknownClient`] if the patient is not admitted.
+    /// [`StoreError::UnknownClient`] if the patient is unknown or erased.
     pub fn start_of_single_source(
         &self,
         device: DeviceId,
         patient: &PatientId,
         earliest: UnixMillis,
     ) -> Result<UnixMillis> {
-        let person = self
-            .person(patient)?
-            .filter(|person| person.discharged.is_none())
-            .ok_or(StoreError::UnknownClient)?;
+        let person = self.person(patient)?.ok_or(StoreError::UnknownClient)?;
         let marks =
             self.entries_about(patient, "wrong_patient", 10_000)?.into_iter().filter_map(|entry| match entry
                 .item

@@ -166,6 +166,7 @@ impl RecordService<'_> {
             let mut state = self.ward.state();
             state.messaging.forget(patient);
             state.sessions.forget(patient);
+            state.uploads.forget(patient);
         }
         if let Err(error) = self.ward.failover().count_pending_erasures().await {
             tracing::warn!(%error, "cannot count the erasures that await confirmation");

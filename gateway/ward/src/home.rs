@@ -59,6 +59,10 @@ impl HomeService<'_> {
             let stored = Box::pin(self.ward.inputs().store_singles(source, patient, reports, save_ids)).await;
             let mut state = self.ward.state();
             state.uploads.end_write(patient, stored.is_ok().then_some(ids));
+            if matches!(stored, Err(Fault::DeniedUnknown)) && !state.directory.contains(patient) {
+                state.uploads.forget(patient);
+                return tracing::warn!(%patient, "home readings were not stored, because the patient has left");
+            }
             if let Err(error) = stored {
                 return tracing::warn!(%patient, %error, "cannot store home readings; will retry");
             }
@@ -66,7 +70,7 @@ impl HomeService<'_> {
         }
     }
 
-    /// Repeats the failed writes, in case their apps have been closed.
+    /// Repeats the failed writes, in case their apps have been closed or their patients discharged.
     pub(crate) async fn retry(self) {
         let patients = {
             let state = &mut *self.ward.state();

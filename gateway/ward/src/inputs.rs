@@ -235,10 +235,10 @@ impl InputService<'_> {
     }
 
     /// Stores submitted single reports in one transaction with their alarms and the adapter's own rows. An unassigned
-    /// source is assigned under this name. Make one call at a time for each source.
+    /// source is assigned under this name, until the discharge if there was one. Make one call at a time for each source.
     ///
     /// # Errors
-    /// If the patient has been discharged, or the write fails.
+    /// [`Fault::DeniedUnknown`] if the patient was erased, or discharged before the reports; others if the write fails.
     pub async fn store_singles(
         self,
         (device, name): (DeviceId, &str),
@@ -260,7 +260,11 @@ impl InputService<'_> {
         let rows = move |ledger: &WriteTx<'_>| {
             if ledger.client(&ClientId::Wearable(device))?.is_none() {
                 let since = ledger.start_of_single_source(device, &patient, earliest)?;
-                ledger.bind_sender(device, &name, KeyId::from_bytes(random_bytes()), &patient, since)?;
+                let discharged = ledger.person(&patient)?.and_then(|person| person.discharged);
+                if discharged.is_none_or(|end| since <= end) {
+                    ledger.bind_sender(device, &name, KeyId::from_bytes(random_bytes()), &patient, since)?;
+                    discharged.map_or(Ok(()), |end| ledger.revoke(&ClientId::Wearable(device), end))?;
+                }
             }
             own_rows(ledger)?;
             crate::vitals::save_alarms(&state, &patient, ledger)

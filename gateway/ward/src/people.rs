@@ -407,7 +407,7 @@ impl PatientService<'_> {
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Stay`], [`PeopleError::Store`].
     pub async fn discharge(self, patient: &PatientId, by: &Actor) -> Result<PersonView, PeopleError> {
-        // Home readings whose write failed are retried only while the patient is admitted.
+        // The discharge revokes the app, which then cannot resend the readings that a crash would lose.
         self.ward.home().store(patient).await;
         let (id, now, author) = (patient.clone(), self.ward.now().wall, by.clone());
         let discharged = self.ward.store.write(move |ledger| {

@@ -36,14 +36,19 @@ impl Uploads {
         is_new
     }
 
-    /// Forgets the patients who have left, and returns those with readings to store.
+    /// Returns the patients with readings to store, and forgets the others who have left.
     pub(crate) fn pending(&mut self, is_admitted: impl Fn(&PatientId) -> bool) -> Vec<PatientId> {
-        self.0.retain(|patient, queue| queue.is_writing || is_admitted(patient));
+        self.0.retain(|patient, queue| !queue.waiting.is_empty() || is_admitted(patient));
         self.0
             .iter()
             .filter(|(_, queue)| !queue.waiting.is_empty())
             .map(|(patient, _)| patient.clone())
             .collect()
+    }
+
+    /// Drops a patient's readings, which can never be stored.
+    pub(crate) fn forget(&mut self, patient: &PatientId) {
+        self.0.remove(patient);
     }
 
     /// Returns the waiting readings and the ids to store with them, unless a write is under way.

@@ -127,6 +127,32 @@ async fn discharge_stores_a_reading_that_waits_for_its_retry() {
 }
 
 #[tokio::test]
+async fn reading_that_fails_to_store_at_discharge_is_stored_later() {
+    for earlier in 0..2 {
+        let mut scene = Scene::at_home().await;
+        for _ in 0..earlier {
+            scene.measure(0, WELL).await;
+        }
+        scene.skip(1);
+        scene.ward.set_disk_full(true).await;
+        scene.measure(0, SHOCK).await;
+        scene.ward.admissions().discharge(&id("P001"), &by()).await.unwrap();
+        scene.ward.home().retry().await;
+        assert_eq!(scene.stored().await, earlier);
+
+        scene.ward.set_disk_full(false).await;
+        for _ in 0..2 {
+            scene.skip(1);
+            scene.ward.home().retry().await;
+            assert_eq!(scene.stored().await, earlier + 1);
+        }
+        assert_eq!((&scene.call()["priority"], &scene.call()["count"]), (&json!("high"), &Value::Null));
+        let source = ClientId::Wearable(protocol::home::source(&id("P001")));
+        assert!(scene.ward.store.read(move |view| view.client(&source)).await.unwrap().is_none());
+    }
+}
+
+#[tokio::test]
 async fn app_and_ward_agree_on_every_value_at_any_age_and_on_standby() {
     let mut scene = Scene::at_home().await;
     scene.limit(json!({"sp_o2": "88..92"})).await;
