@@ -204,17 +204,17 @@ impl BedLabel {
         };
         let terse = match alarm.condition {
             _ if alarm.state == State::Latched => sanitise_line(&text),
-            // The row has no current value that would show how abnormal a single reading is.
+            // The row's columns may not show this value, and `@` marks it as a spot reading.
             Condition::TooLow(sign) | Condition::TooHigh(sign)
                 if let (Some(Latch::SingleReading), Some(value)) = (alarm.course.latch, alarm.value) =>
             {
-                format!("{} {value}", sign.label())
+                format!("{} {value}@", sign.label())
             }
             Condition::TooLow(sign) => format!("{} low", sign.label()),
             Condition::TooHigh(sign) => format!("{} high", sign.label()),
             Condition::Rhythm(Arrhythmia::VentricularFibrillation) if alarm.is_ongoing() => VF.into(),
             Condition::Rhythm(Arrhythmia::VentricularTachycardia) if alarm.is_ongoing() => "VT".into(),
-            Condition::Observed(sign) => format!("{} {}", sign.label(), alarm.value.unwrap_or_default()),
+            Condition::Observed(sign) => format!("{} {}@", sign.label(), alarm.value.unwrap_or_default()),
             Condition::Score => format!("NEWS2 {}", alarm.value.unwrap_or_default()),
             Condition::Consciousness => {
                 alarm.course.figures.clone().unwrap_or_else(|| alarm.condition.said())

@@ -332,13 +332,13 @@ fn unaccepted_arrest_never_shares_another_alarms_owner() {
 }
 
 #[test]
-fn abbreviated_single_reading_keeps_its_value() {
+fn abbreviated_single_reading_keeps_its_value_and_does_not_look_live() {
     let mut spo2 = alarm_fixture(Condition::TooLow(::alarms::Sign::SpO2), "SpO2 79 < 90, single reading");
     (spo2.value, spo2.course.latch) = (Some(79.0), Some(::alarms::Latch::SingleReading));
     let words = [spo2, alarm_fixture(Condition::Help, "CALLS FOR HELP")]
         .map(|alarm| AlarmView { priority: Priority::High, ..alarm })
         .map(|alarm| gateway_model::bed::BedLabel::of(&alarm, std::time::Duration::ZERO));
-    assert_eq!(ward::fitting(&words, 20), "SpO2 79; HELP");
+    assert_eq!(ward::fitting(&words, 20), "SpO2 79@; HELP");
 }
 
 #[test]
