@@ -170,11 +170,9 @@ async fn acknowledgement_of_unsent_samples_deletes_nothing() {
 #[tokio::test]
 async fn wrong_gateway_gets_no_data_and_device_continues() {
     let (ward, home) = (MockGateway::open().await, DeviceDir::new());
-    let address = ward.address;
     let mut device = home.pair(&ward, None);
     event(&mut device, |event| matches!(event, Event::Acknowledged(_)).then_some(())).await;
-    let own = ward.close().await;
-    let mut other = MockGateway::open_at(address).await;
+    let (mut other, own) = ward.replace().await;
     let reason = event(&mut device, refused).await;
     assert!(reason.starts_with(WRONG_GATEWAY_MESSAGE), "{reason}");
     // The device keeps sampling and shows why it is not sending.
@@ -182,9 +180,8 @@ async fn wrong_gateway_gets_no_data_and_device_continues() {
     assert_eq!(state.refusal, Some(reason));
     other.wait_until(|memory| memory.refused.contains(&Fault::DeniedOtherGateway)).await;
     assert!(other.memory().stored.is_empty() && other.memory().sessions.is_empty());
-    other.close().await;
 
-    let mut ward = MockGateway::reopen_at(address, own).await;
+    let mut ward = other.replace_with(own).await;
     device.order(SimCommand::Retry).await;
     event(&mut device, resumed).await;
     assert_eq!(device.state.borrow().refusal, None);
@@ -198,9 +195,7 @@ async fn wrong_gateway_gets_no_data_and_device_continues() {
 async fn samples_survive_pairing_with_another_gateway() {
     let (ward, home) = (MockGateway::open().await, DeviceDir::new());
     assert_eq!(ended(home.pair(&ward, Some(3))).await.unwrap(), StopReason::Delivered);
-    let address = ward.address;
-    ward.close().await;
-    let other = MockGateway::open_at(address).await;
+    let (other, _) = ward.replace().await;
     let mut device = home.restart(&other, Some(20));
     assert!(event(&mut device, refused).await.starts_with(WRONG_GATEWAY_MESSAGE));
     device.state.wait_for(|state| state.waiting == 20).await.unwrap();

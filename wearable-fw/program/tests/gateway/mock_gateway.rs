@@ -140,6 +140,7 @@ pub(crate) struct StoppedGateway(Arc<Mutex<GatewayState>>);
 /// A running mock gateway.
 pub(crate) struct MockGateway {
     pub(crate) address: SocketAddr,
+    listener: Arc<TcpListener>,
     memory: Arc<Mutex<GatewayState>>,
     changed: watch::Receiver<u64>,
     tasks: JoinSet<()>,
@@ -154,13 +155,25 @@ struct EventHandler {
 impl MockGateway {
     /// Starts a gateway with a new identity on a free port.
     pub(crate) async fn open() -> Self {
-        Self::open_at("127.0.0.1:0".parse().unwrap()).await
+        Self::listen(Arc::new(TcpListener::bind("127.0.0.1:0").await.unwrap()), Self::new_state())
     }
 
-    /// Starts a gateway with a new identity at `address`.
-    pub(crate) async fn open_at(address: SocketAddr) -> Self {
+    /// Stops this gateway and starts one with a new identity at its address.
+    pub(crate) async fn replace(self) -> (Self, StoppedGateway) {
+        let stopped = StoppedGateway(Arc::clone(&self.memory));
+        (self.replace_with(StoppedGateway(Self::new_state())).await, stopped)
+    }
+
+    /// Stops this gateway and restarts `stopped` at its address. The socket is reused, because binding again fails
+    /// while a process that another test is spawning holds a copy of it.
+    pub(crate) async fn replace_with(mut self, stopped: StoppedGateway) -> Self {
+        self.tasks.shutdown().await;
+        Self::listen(self.listener, stopped.0)
+    }
+
+    fn new_state() -> Arc<Mutex<GatewayState>> {
         let identity = GatewayIdentity::generate("D001".parse().unwrap(), [3; 32], &mut system_rng());
-        let memory = Arc::new(Mutex::new(GatewayState {
+        Arc::new(Mutex::new(GatewayState {
             identity,
             offers: vec![],
             roster: HashMap::new(),
@@ -176,30 +189,24 @@ impl MockGateway {
             forged: VecDeque::new(),
             overheard: vec![],
             ahead: Duration::ZERO,
-        }));
-        Self::serve_at(address, memory).await
+        }))
     }
 
-    /// Restarts a stopped gateway at `address`.
-    pub(crate) async fn reopen_at(address: SocketAddr, closed: StoppedGateway) -> Self {
-        Self::serve_at(address, closed.0).await
-    }
-
-    async fn serve_at(address: SocketAddr, memory: Arc<Mutex<GatewayState>>) -> Self {
-        let listener = TcpListener::bind(address).await.unwrap();
+    fn listen(listener: Arc<TcpListener>, memory: Arc<Mutex<GatewayState>>) -> Self {
         let address = listener.local_addr().unwrap();
         let (sender, changed) = watch::channel(0);
         let desk =
             Arc::new(EventHandler { memory: Arc::clone(&memory), changed: sender, clock: Clock::start() });
         let mut tasks = JoinSet::new();
+        let accepting = Arc::clone(&listener);
         tasks.spawn(async move {
             let mut connections = JoinSet::new();
             loop {
-                let (stream, _) = listener.accept().await.unwrap();
+                let (stream, _) = accepting.accept().await.unwrap();
                 connections.spawn(serve(stream, Arc::clone(&desk)));
             }
         });
-        Self { address, memory, changed, tasks }
+        Self { address, listener, memory, changed, tasks }
     }
 
     /// Locks the gateway's state. Do not hold the guard across an await.
@@ -220,9 +227,8 @@ impl MockGateway {
     }
 
     /// Stops the gateway and frees its address.
-    pub(crate) async fn close(mut self) -> StoppedGateway {
+    pub(crate) async fn close(mut self) {
         self.tasks.shutdown().await;
-        StoppedGateway(self.memory)
     }
 
     /// Returns the sequence numbers of the stored samples.
