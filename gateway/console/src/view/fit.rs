@@ -12,16 +12,24 @@ use crate::field::Field;
 /// A private-use character that marks the cursor position while input is wrapped.
 const CURSOR: char = '\u{e000}';
 
-/// Truncates text to `width` columns with an ellipsis. It may cut within a word, because table columns are narrow.
+/// The characters between the digits of one value: `40.5`, `70/40`, `10:35`.
+const SEPARATORS: [char; 3] = ['.', '/', ':'];
+
+/// Truncates text to `width` columns with an ellipsis. It may cut within a word, because table columns are narrow,
+/// but it omits a value that does not fit whole: `HR 19…` would misreport 190.
 pub(super) fn cut(text: &str, width: usize) -> String {
     let text = sanitise_line(text);
     if columns(&text) <= width {
         return text;
     }
     let mark = if width > 0 { "…" } else { "" };
-    let span = Span::raw(text);
+    let span = Span::raw(&text);
     let cells = span.styled_graphemes(Style::new()).map(|cell| cell.symbol);
-    fitting(cells, width.saturating_sub(1)).concat() + mark
+    let kept = fitting(cells, width.saturating_sub(1)).concat();
+    let before = kept.trim_end_matches(|c: char| c.is_ascii_digit() || SEPARATORS.contains(&c));
+    let rest = text.get(kept.len()..).unwrap_or_default().trim_start_matches(SEPARATORS);
+    let splits_value = before.ends_with(' ') && rest.starts_with(|c: char| c.is_ascii_digit());
+    format!("{}{mark}", if splits_value { before } else { &kept })
 }
 
 /// Truncates a name. An id is abbreviated so that it keeps its distinguishing numbers: `hospital_2_patient_12` becomes
@@ -167,6 +175,14 @@ pub(super) fn shorten(lines: &mut Vec<Line<'static>>, most: usize, whereto: &str
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn truncation_never_shows_part_of_a_value() {
+        assert_eq!([6, 7, 8].map(|width| cut("HR 190 > 130", width)), ["HR …", "HR 190…", "HR 190 …"]);
+        assert_eq!([7, 8, 9].map(|width| cut("TEMP 40.5 high", width)), ["TEMP …"; 3]);
+        assert_eq!(cut("BP 70/40 low", 8), "BP …");
+        assert_eq!([cut("12345678", 5), cut("Bed P0012", 8)], ["1234…", "Bed P00…"], "ids are not values");
+    }
 
     #[test]
     fn truncation_adds_an_ellipsis_and_keeps_graphemes_whole() {

@@ -385,12 +385,13 @@ pub(super) fn fitting(words: &[BedLabel], width: usize) -> String {
         let texts = [count, 1, 0].map(|lasting| describe(count, lasting)).into_iter().chain(last);
         texts.flat_map(move |text| more(count).map(|more| text.clone() + &more))
     });
-    let first = || {
-        let more = if words.len() > 1 { format!(";+{}", words.len() - 1) } else { String::new() };
-        cut(&words.first().map_or_else(String::new, BedLabel::least), width.saturating_sub(more.len()))
-            + &more
-    };
-    ways.into_iter().find(|message| columns(message) <= width).unwrap_or_else(first)
+    let Some(first) = words.first() else { return String::new() };
+    // As a last resort, the first alarm's name matters more than the priority mark of the others.
+    let count = if words.len() > 1 { format!(";+{}", words.len() - 1) } else { String::new() };
+    let alone = [first.least(), with_owner(first, OWNER), first.terse.clone()].map(|text| text + &count);
+    ways.chain(alone)
+        .find(|message| columns(message) <= width)
+        .unwrap_or_else(|| cut(&first.terse, width.saturating_sub(count.len())) + &count)
 }
 
 /// The page indicator: the range of visible beds, and the alarms of beds on other pages.

@@ -361,6 +361,24 @@ fn discharged_patients_alarm_is_listed_beside_a_more_urgent_one() {
 }
 
 #[test]
+fn narrow_row_abbreviates_an_observation_before_cutting_it() {
+    let mut fast = alarm_fixture(Condition::Observed(::alarms::Sign::HeartRate), "observed HR 190 > 130");
+    fast.value = Some(190.0);
+    let line = |second, width| {
+        let words =
+            [(fast.clone(), Priority::High), (alarm_fixture(Condition::Help, "CALLS FOR HELP"), second)]
+                .map(|(alarm, priority)| AlarmView { priority, ..alarm })
+                .map(|alarm| gateway_model::bed::BedLabel::of(&alarm, std::time::Duration::ZERO));
+        ward::fitting(&words, width)
+    };
+    for width in 10..24 {
+        assert_eq!(line(Priority::Low, width), "HR 190@;+1");
+    }
+    assert_eq!(line(Priority::High, 10), "HR 190@;+1");
+    assert_eq!(line(Priority::Low, 9), "HR …;+1");
+}
+
+#[test]
 fn banner_never_cuts_the_count_of_other_alarms() {
     let mut ward = ward_with_alarms();
     ward.calls.list.alarms[1].call = Some(::alarms::EscalationStage::Unanswered {});
