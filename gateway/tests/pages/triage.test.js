@@ -104,6 +104,23 @@ test("a nurse is warned in German when alarms may not reach phones", async (t) =
   await warning.getByText(/alarms reach no phone/).waitFor();
 });
 
+test("a tile never shows part of an alarm's value", async (t) => {
+  const page = await nurse(t, SIZES[1]);
+  await navigate(page, "Ward");
+  const need = page.locator("li.bed .need", { hasText: "39.6" });
+  const value = need.getByText(/^39\.6/);
+  await value.waitFor();
+  // End the line inside the value. Hiding the value must then change no pixel.
+  await value.evaluate((own) => {
+    const line = own.parentElement;
+    Object.assign(line.style, { display: "block", whiteSpace: "nowrap", boxSizing: "content-box", padding: "0" });
+    line.style.width = `${own.getBoundingClientRect().right - line.getBoundingClientRect().left + 2}px`;
+  });
+  const shown = await need.screenshot({ animations: "disabled", path: join(pictures, "triage-cut-value.png") });
+  await value.evaluate((own) => { own.style.color = "transparent"; });
+  assert.ok(shown.equals(await need.screenshot({ animations: "disabled" })));
+});
+
 test("the ward overview points to an alarm that is out of view", async (t) => {
   const page = await nurse(t, SIZES[0]);
   await navigate(page, "Ward");

@@ -243,8 +243,9 @@ function tile(id, resized) {
     // Omit an owner if an earlier unaccepted alarm could read as accepted, or a later urgent one could be cut off.
     const texts = all.map(({ text, alarm }, at) =>
       alarm && all.some((other, place) => !other.isTaken && (place < at || other.priority !== "low")) ? said(alarm) : text);
-    setText(need, [...texts, question(bed), ...(all.length === 0 && nameless.hidden ? missing : [])].filter(Boolean).join(" · "));
-    need.title = need.textContent ?? "";
+    need.title = [...texts, question(bed), ...(all.length === 0 && nameless.hidden ? missing : [])].filter(Boolean).join(" · ");
+    // An ellipsis hides an inline block whole, so it never shortens 190 to 19.
+    refill(need, need.title, () => need.title.split(/ (\d\S*)/).map((part, at) => at % 2 ? [" ", h("span", {}, part)] : part));
     setText(age, old === null ? "" : duration(old));
     signal.hidden = !showSignal(isChosen ? bed : undefined);
     const link = originOf(bed);
