@@ -107,18 +107,17 @@ test("a nurse is warned in German when alarms may not reach phones", async (t) =
 test("a tile never shows part of an alarm's value", async (t) => {
   const page = await nurse(t, SIZES[1]);
   await navigate(page, "Ward");
-  const need = page.locator("li.bed .need", { hasText: "39.6" });
-  const value = need.getByText(/^39\.6/);
-  await value.waitFor();
-  // End the line inside the value. Hiding the value must then change no pixel.
-  await value.evaluate((own) => {
-    const line = own.parentElement;
-    Object.assign(line.style, { display: "block", whiteSpace: "nowrap", boxSizing: "content-box", padding: "0" });
-    line.style.width = `${own.getBoundingClientRect().right - line.getBoundingClientRect().left + 2}px`;
+  // The live tile repaints, so end a still copy of its line inside the value. Hiding the value must then change no pixel.
+  await page.locator("li.bed .need", { hasText: "39.6" }).evaluate((own) => {
+    const line = Object.assign(own.cloneNode(true), { id: "still" });
+    line.style = "position: fixed; top: 20px; left: 20px; z-index: 999; margin: 0; padding: 0; color: #000; background: #fff; outline: 20px solid #fff";
+    document.body.append(line);
+    line.style.width = `${line.querySelector("span").getBoundingClientRect().right - 18}px`;
   });
-  const shown = await need.screenshot({ animations: "disabled", path: join(pictures, "triage-cut-value.png") });
-  await value.evaluate((own) => { own.style.color = "transparent"; });
-  assert.ok(shown.equals(await need.screenshot({ animations: "disabled" })));
+  const still = page.locator("#still");
+  const shown = await still.screenshot({ path: join(pictures, "triage-cut-value.png") });
+  await still.getByText(/^39\.6/).evaluate((value) => { value.style.color = "transparent"; });
+  assert.ok(shown.equals(await still.screenshot()));
 });
 
 test("the ward overview points to an alarm that is out of view", async (t) => {
