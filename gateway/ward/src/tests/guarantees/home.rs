@@ -103,6 +103,22 @@ async fn confirmed_reading_and_its_alarm_survive_a_crash_and_count_once() {
 }
 
 #[tokio::test]
+async fn reading_that_fails_to_store_before_a_crash_is_stored_when_resent() {
+    let mut scene = Scene::at_home().await;
+    let upload = scene.reading(0, SHOCK);
+    scene.ward.set_disk_full(true).await;
+    scene.deliver(&upload).await;
+    assert!(scene.status().stored.is_empty(), "the app must keep the reading");
+    scene.ward.set_disk_full(false).await;
+    scene.crash().await;
+    assert_eq!((scene.stored().await, scene.status().stored), (0, vec![]));
+
+    scene.deliver(&upload).await;
+    assert_eq!((&scene.call()["priority"], &scene.call()["count"]), (&json!("high"), &Value::Null));
+    assert_eq!((scene.stored().await, scene.status().stored), (1, vec![1]));
+}
+
+#[tokio::test]
 async fn stalled_disk_delays_no_home_alarm_and_confirms_nothing() {
     let mut scene = Scene::at_home().await;
     let (first, second, disk) =
