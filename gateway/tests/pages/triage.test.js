@@ -189,7 +189,7 @@ test("a bed's notes omit a normal typed value beside a live one", async (t) => {
   assert.doesNotMatch(await page.locator(".monitoring", { hasText: "BP 120/80" }).innerText(), /SpO₂ 97/);
 });
 
-test("an abnormal spot reading has its alarm's colour on the worklist", async (t) => {
+test("an abnormal spot reading has its priority's colour on the worklist", async (t) => {
   const page = await nurse(t, SIZES[1]);
   await navigate(page, "Worklist");
   const value = page.locator("tr", { hasText: "P011" }).locator("td.sign span", { hasText: "39.6" });
@@ -280,6 +280,19 @@ test("the banner does not change the page behind a form", async (t) => {
   await page.getByRole("button", { name: "Record observations" }).click();
   await page.getByRole("dialog").getByRole("link", { name: /NO HEARTBEAT/ }).click();
   assert.equal(await page.locator("h1").textContent(), "Patient 6");
+});
+
+test("a spot reading does not take the colour of an earlier, worse one", async (t) => {
+  const page = await nurse(t, SIZES[1]);
+  await navigate(page, "Worklist");
+  const row = page.locator("tr", { hasText: "P014" });
+  for (const [pulse, priority] of [["190", "high"], ["125", "medium"]]) {
+    ward.ask("observe", "P014", "--pulse", pulse);
+    await row.locator(".finding", { hasText: "190" }).waitFor();
+    assert.equal(await row.locator("td.sign span", { hasText: pulse }).getAttribute("data-alarm"), priority);
+    assert.equal(await row.getAttribute("data-priority"), "high", "the unaccepted alarm keeps its priority");
+  }
+  await look(page, "worklist-improved");
 });
 
 test("an outcome is recorded by keyboard, and stays with the ended alarm", async (t) => {

@@ -70,9 +70,9 @@ export function limitsOf(bed, { limit }) {
 /** A sign's name in alarm conditions. @param {Schemas["Sign"]} sign */
 const conditionName = (sign) => (sign === "sp_o2" ? "spo2" : sign);
 
-/** The highlight of an abnormal spot reading: the priority of its sign's alarm, if one is open. @param {Patient} bed @param {Schemas["Sign"]} sign */
-export const spotAlarm = (bed, sign) =>
-  bed.needs.find(({ condition }) => ["low", "high", "observed"].some((kind) => condition === `${conditionName(sign)}_${kind}`))?.priority ?? "beyond";
+/** The highlight of an abnormal spot reading: its own priority while its sign has an open alarm. @param {Patient} bed @param {Schemas["SpotView"]} spot */
+export const spotAlarm = (bed, { sign, priority }) =>
+  (priority && bed.needs.some(({ condition }) => ["low", "high", "observed"].some((kind) => condition === `${conditionName(sign)}_${kind}`)) ? priority : "beyond");
 
 /** Whether an alarm's condition is present now. @param {Alarm} alarm */
 export const isOngoing = ({ state, settling }) => state !== "latched" && !settling;

@@ -105,7 +105,7 @@ function row({ id }) {
       const spot = text === "--" && bed.without === "no_wearable" ? spots.find((one) => one.sign === sign.limit) : undefined;
       spots = spots.filter((one) => one !== spot);
       setText(value, spot ? `${spot.value}${spot.beyond ? "!" : ""}` : text + mark);
-      value.dataset["alarm"] = spot?.beyond ? spotAlarm(bed, sign.limit) : alarmOf(bed, sign);
+      value.dataset["alarm"] = spot?.beyond ? spotAlarm(bed, spot) : alarmOf(bed, sign);
       const isAlarmOff = bed.no_alarm?.includes(sign.limit);
       setText(note, [spot && spotNote(bed, spot), isSkin && t("skin"), isAlarmOff && t("no_alarm")].filter(Boolean).join(", "));
     }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use alarms::{LimitRisk, Range, Sign};
+use alarms::{LimitRisk, Priority, Range, Sign};
 use protocol::time::{Readable, UnixMillis};
 use serde::{Deserialize, Serialize};
 
@@ -146,6 +146,9 @@ pub struct SpotView {
     pub origin: Option<String>,
     /// Whether the value is outside the patient's limits.
     pub beyond: bool,
+    /// The alarm priority that this value warrants; absent within the limits. An earlier value's alarm may be higher.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub priority: Option<Priority>,
     /// Whether the value is simulated.
     pub simulated: bool,
 }

@@ -342,6 +342,7 @@ impl Monitor {
     pub(crate) fn spot_views(&self, cx: Context<'_>, patient: &PatientId, now: Now) -> Vec<SpotView> {
         let view = |sign, value: Level, taken: UnixMillis, by, simulated| {
             let rule = cx.directory.get(patient).and_then(|person| person.limits.rule(sign));
+            let priority = rule.and_then(|rule| rule.priority(value));
             SpotView {
                 sign,
                 value: value.to_f64(),
@@ -349,7 +350,8 @@ impl Monitor {
                 age_ms: now.wall.0.saturating_sub(taken.0),
                 by,
                 origin: None,
-                beyond: rule.is_some_and(|rule| rule.passed_by(value).is_some()),
+                beyond: priority.is_some(),
+                priority,
                 simulated,
             }
         };
