@@ -152,6 +152,14 @@ fn alarms(clinics: &[ClinicStatus]) -> Markup {
     }
 }
 
+/// Wraps each value in a span, which a tile's ellipsis hides whole, so that it never shortens 190 to 19.
+fn with_whole_values(text: &str) -> Markup {
+    html! { @for (at, word) in text.split(' ').enumerate() {
+        @if at > 0 { " " }
+        @if word.starts_with(|c: char| c.is_ascii_digit()) { span { (word) } } @else { (word) }
+    } }
+}
+
 fn bed(clinic: &ClinicStatus, bed: &Bed) -> Markup {
     let own =
         clinic.alarms.iter().filter(|alarm| !clinic.silent && alarm.patient.as_ref() == Some(&bed.patient));
@@ -176,7 +184,7 @@ fn bed(clinic: &ClinicStatus, bed: &Bed) -> Markup {
                 div class=(class) { dt { (label) } dd { (short(value.as_deref().filter(|_| !clinic.silent).unwrap_or("--"))) } }
             } }
             p.origin { @if !clinic.silent { (short(&bed.notes.join(" · "))) } }
-            p.need { @if clinic.silent { "no data from the clinic" } @else { (short(&worst.map(need).unwrap_or_default())) } }
+            p.need { @if clinic.silent { "no data from the clinic" } @else { (with_whole_values(&short(&worst.map(need).unwrap_or_default()))) } }
         }
     }
 }
@@ -204,6 +212,16 @@ mod tests {
                 clinic
             });
         assert!(region(&clinics).into_string().contains("SpO2 low"));
+    }
+
+    #[test]
+    fn tile_marks_each_value_of_its_alarm_as_indivisible() {
+        let mut one = ClinicStatus::default();
+        one.beds = vec![Bed { patient: "P1".into(), signs: Default::default(), age_ms: None, notes: vec![] }];
+        let (patient, text) = (Some("P1".into()), "SpO2 79 < 90".into());
+        one.alarms =
+            vec![Alarm { patient, priority: Priority::High, text, owner: None, with: None, for_ms: 0 }];
+        assert!(clinic(&one).into_string().contains(">SpO2 <span>79</span> &lt; <span>90</span></p>"));
     }
 
     #[test]
