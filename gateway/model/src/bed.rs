@@ -216,8 +216,8 @@ impl BedLabel {
             Condition::Rhythm(Arrhythmia::VentricularTachycardia) if alarm.is_ongoing() => "VT".into(),
             Condition::Observed(sign) => format!("{} {}@", sign.label(), alarm.value.unwrap_or_default()),
             Condition::Score => format!("NEWS2 {}", alarm.value.unwrap_or_default()),
-            Condition::Consciousness => {
-                alarm.course.figures.clone().unwrap_or_else(|| alarm.condition.said())
+            Condition::Consciousness | Condition::DeviceAlarm => {
+                alarm.course.figures.as_deref().map_or_else(|| alarm.condition.said(), sanitise_line)
             }
             Condition::Help => "HELP".into(),
             condition => condition.said(),

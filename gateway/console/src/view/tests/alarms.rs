@@ -361,6 +361,14 @@ fn discharged_patients_alarm_is_listed_beside_a_more_urgent_one() {
 }
 
 #[test]
+fn narrow_row_keeps_the_name_of_a_monitors_alarm() {
+    let mut alarm = alarm_fixture(Condition::DeviceAlarm, "MONITOR ALARM: Asystole (ECG)");
+    alarm.course.figures = Some("Asystole (ECG)".into());
+    let words = [gateway_model::bed::BedLabel::of(&alarm, std::time::Duration::ZERO)];
+    assert_eq!([25, 9].map(|width| ward::fitting(&words, width)), ["Asystole (ECG)", "Asystole…"]);
+}
+
+#[test]
 fn narrow_row_abbreviates_an_observation_before_cutting_it() {
     let mut fast = alarm_fixture(Condition::Observed(::alarms::Sign::HeartRate), "observed HR 190 > 130");
     fast.value = Some(190.0);
