@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use alarms::{Alarm, Condition, Priority, Sign, State as AlarmState, Step};
+use alarms::{Alarm, Arrhythmia, Condition, Priority, Sign, State as AlarmState, Step};
 use gateway_model::{
     event::{QuantityView, rfc3339},
     time::millis,
@@ -112,8 +112,8 @@ impl Monitor {
         }
     }
 
-    /// Returns the open alarms, highest priority first. Within a priority, cardiac arrest comes first, then the oldest.
-    /// Alarms of the same condition swap places so that a markedly worse value comes first.
+    /// Returns the open alarms, highest priority first. Within a priority, cardiac arrest comes first, then a possible
+    /// one, then the oldest. Alarms of the same condition swap places so that a markedly worse value comes first.
     pub(crate) fn alarm_views(&self, cx: Context<'_>, now: Now) -> Vec<AlarmView> {
         let rank = |alarm: &Alarm| {
             let can_wait = !alarm.reports_arrest();
@@ -126,6 +126,11 @@ impl Monitor {
                 alarm.condition == Condition::NoHeartbeat,
                 !self.makes_call(alarm),
                 alarm.call.reminded().is_some(),
+                !matches!(
+                    alarm.condition,
+                    Condition::NoPulse
+                        | Condition::Rhythm(Arrhythmia::VentricularTachycardia | Arrhythmia::PulseLost)
+                ),
                 !alarm.condition.is_physiological(),
             )
         };

@@ -48,6 +48,20 @@ async fn monitored() -> Scene {
 }
 
 #[tokio::test]
+async fn possible_arrest_sorts_before_older_alarms_of_equal_priority() {
+    for (rhythm, rate, condition) in
+        [(Rhythm::SUSTAINED_VT, 110, "ventricular_tachycardia"), (Rhythm::PULSELESS, 0, "pulse_lost")]
+    {
+        let mut scene = monitored().await;
+        scene.observe(json!({"consciousness": "U"})).await;
+        scene.run(5, &sinus());
+        assert_eq!(scene.alarms()[0]["priority"], "high");
+        scene.run(2, &finding(rhythm, rate));
+        assert_eq!(scene.alarms()[0]["condition"], condition);
+    }
+}
+
+#[tokio::test]
 async fn first_report_calls_and_latches_until_accepted() {
     for (rhythm, rate, condition, priority) in FINDINGS {
         let mut scene = monitored().await;
