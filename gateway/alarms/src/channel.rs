@@ -11,7 +11,7 @@ use protocol::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Alarm,
+    Alarm, Condition, Priority,
     course::{MeasurementTracks, Timing},
     dwell::Dwell,
     limits::{Level, LimitZone, Rule, Side, Sign, SourceKind},
@@ -57,9 +57,20 @@ impl Alarm {
         self.sensor == Some(Sensor::ArterialLine)
     }
 
-    /// Keeps the worse of a value and the worst so far, with its sensor.
-    pub(crate) fn note_worst(&mut self, value: Option<Level>, sensor: Option<Sensor>) {
-        let worst = self.condition.worse(self.worst, value);
+    /// Keeps the worse of a value of this priority and the worst so far, with its sensor.
+    pub(crate) fn note_worst(&mut self, value: Option<Level>, priority: Priority, sensor: Option<Sensor>) {
+        let worst = match self.condition {
+            // An observed value may be too low or too high. Between the two sides, the priority decides.
+            Condition::Observed(_) if self.worst.and(value).is_some() => {
+                match (self.worst < self.limit, value < self.limit) {
+                    (true, true) => self.worst.min(value),
+                    (false, false) => self.worst.max(value),
+                    _ if priority < self.priority => self.worst,
+                    _ => value,
+                }
+            }
+            condition => condition.worse(self.worst, value),
+        };
         if worst != self.worst || value == worst && sensor.is_some() {
             (self.worst, self.worst_sensor) = (worst, sensor);
         }

@@ -303,8 +303,7 @@ impl Condition {
 
     /// The worse of two values.
     pub(crate) fn worse(self, a: Option<Level>, b: Option<Level>) -> Option<Level> {
-        // An observed value may be too low or too high, so the latest one is used.
-        let (Some(a), Some(b), false) = (a, b, matches!(self, Self::Observed(_))) else { return b.or(a) };
+        let (Some(a), Some(b)) = (a, b) else { return b.or(a) };
         Some(if self.worsens_upwards() { a.max(b) } else { a.min(b) })
     }
 }

@@ -130,7 +130,7 @@ impl Alarms {
         (alarm.gone, alarm.absent, alarm.better, alarm.current) = (None, None, None, Some(priority));
         (alarm.value, alarm.limit, alarm.device) = (value, limit, device.or(alarm.device));
         (alarm.sensor, alarm.failing) = (self.sensor, failing);
-        alarm.note_worst(value, self.sensor);
+        alarm.note_worst(value, priority, self.sensor);
         let taken =
             Monotonic(now.mono.0.saturating_sub(self.sample_age.as_millis().try_into().unwrap_or(u64::MAX)));
         let has_deteriorated = alarm.was_accepted() && alarm.has_deteriorated(is_confirmed, taken);

@@ -71,7 +71,7 @@ impl Alarms {
         alarm.recurrences += u32::from(onset.wall > last.wall || end.wall < alarm.began.wall);
         alarm.began = std::cmp::min_by_key(alarm.began, onset, |moment| moment.wall);
         alarm.gone = Some(std::cmp::max_by_key(last, end, |moment| moment.wall));
-        alarm.note_worst(found.value, self.sensor);
+        alarm.note_worst(found.value, found.priority, self.sensor);
         (alarm.value, alarm.sensor) = (alarm.worst, alarm.worst_sensor);
         let is_worse = found.priority > alarm.priority;
         if is_worse {
@@ -121,14 +121,14 @@ impl Alarms {
             .filter(is_same)
             .map(|late| (late.began, late.worst, late.worst_sensor, late.priority));
         let unseen = self.active.get_mut(live).filter(|alarm| !alarm.was_accepted());
-        let Some(((began, worst, sensor, _), alarm)) =
+        let Some(((began, worst, sensor, priority), alarm)) =
             late.zip(unseen).filter(|((.., priority), alarm)| alarm.priority >= *priority)
         else {
             return;
         };
         let began = std::cmp::min_by_key(alarm.began, began, |moment| moment.wall);
         (alarm.began, alarm.is_late) = (began, true);
-        alarm.note_worst(worst, sensor);
+        alarm.note_worst(worst, priority, sensor);
         self.changes.push(alarm.change(None, now));
         let merged = Step::Merged { into: alarm.number };
         self.changes.extend(self.active.get_mut(summary).map(|late| late.change(Some(merged), now)));

@@ -288,10 +288,10 @@ test("a spot reading does not take the colour of an earlier, worse one", async (
   const row = page.locator("tr", { hasText: "P014" });
   for (const [pulse, priority] of [["190", "high"], ["125", "medium"]]) {
     ward.ask("observe", "P014", "--pulse", pulse);
-    await row.locator(".finding", { hasText: "190" }).waitFor();
     assert.equal(await row.locator("td.sign span", { hasText: pulse }).getAttribute("data-alarm"), priority);
     assert.equal(await row.getAttribute("data-priority"), "high", "the unaccepted alarm keeps its priority");
   }
+  await row.getByText("observed HR 125: outside limits, worst value 190").waitFor();
   await look(page, "worklist-improved");
 });
 

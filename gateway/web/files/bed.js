@@ -174,7 +174,8 @@ function conditionText({ condition, text, what = text, sign: label = "", value, 
   if (condition === "news2") return `NEWS2 ${worst ?? value}`;
   if (condition === "no_data" && count) return t("alarm.unstable");
   const key = `alarm.${label ? condition.split("_").at(-1) : condition}`;
-  return isKnown(key) ? t(key, { sign: label, names: figures ?? "", number: value ?? "", rate: perMinute(value) }) : figures ?? what;
+  const earlier = condition.endsWith("_observed") && typeof worst === "number" && worst !== value ? `, ${t("worst", { value: worst })}` : "";
+  return isKnown(key) ? t(key, { sign: label, names: figures ?? "", number: value ?? "", rate: perMinute(value) }) + earlier : figures ?? what;
 }
 
 /** A suffix with an alarm's history, such as ` at 14:03 for 25 s, reported late` or ` (3 times)`. @param {Alarm} alarm */

@@ -419,6 +419,12 @@ impl AlarmView {
         (Reverse(urgency), self.condition)
     }
 
+    /// The worst manually recorded value, if a milder one has followed it.
+    #[must_use]
+    pub fn earlier_worst(&self) -> Option<f64> {
+        self.worst.filter(|_| matches!(self.condition, Condition::Observed(_)) && self.worst != self.value)
+    }
+
     /// Whether the alarm's condition is present now.
     pub fn is_ongoing(&self) -> bool {
         self.state != State::Latched && !self.course.settling
@@ -486,7 +492,11 @@ impl AlarmView {
 }
 
 fn format_level(value: Option<Level>, alarm: &Alarm) -> String {
-    value.map_or_else(|| "--".into(), |value| value.said(alarm.limit))
+    match value {
+        None => "--".into(),
+        Some(value) if alarm.condition.sign() == Some(Sign::Temperature) => value.to_string(),
+        Some(value) => value.said(alarm.limit),
+    }
 }
 
 /// The current level of consciousness, or the worst one once the condition has ended.
@@ -507,7 +517,11 @@ fn what(alarm: &Alarm, device: Option<&str>, without: Option<NoVitalsReason>) ->
         }
         Condition::TooLow(sign) => format!("{} {value} < {limit}", alarm.label(sign, is_over)),
         Condition::TooHigh(sign) => format!("{} {value} > {limit}", alarm.label(sign, is_over)),
-        Condition::Observed(sign) => format!("observed {} {value}: outside limits", sign.label()),
+        Condition::Observed(sign) => {
+            let worst = alarm.worst.filter(|_| !is_over && alarm.worst != alarm.value);
+            let worst = worst.map(|worst| format!(", worst value {worst}")).unwrap_or_default();
+            format!("observed {} {value}: outside limits{worst}", sign.label())
+        }
         Condition::NoData => match without {
             Some(reason @ (NoVitalsReason::Disk | NoVitalsReason::ClockChanged)) => reason.sentence(None),
             _ if alarm.recurrences > 0 => "unstable connection, no data".into(),

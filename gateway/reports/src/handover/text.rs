@@ -212,8 +212,12 @@ impl Translator {
 
     pub(super) fn alarm(self, alarm: &AlarmView) -> String {
         let origin = alarm.origin.as_ref().map(|origin| format!(" ({})", self.origin(origin)));
+        let worst = alarm.earlier_worst().map(|worst| format!(", {}", self.fill("worst", "{value}", worst)));
 
-        self.condition(alarm) + &self.course(&alarm.course) + &origin.unwrap_or_default()
+        self.condition(alarm)
+            + &worst.unwrap_or_default()
+            + &self.course(&alarm.course)
+            + &origin.unwrap_or_default()
     }
 
     fn condition(self, alarm: &AlarmView) -> String {

@@ -352,6 +352,10 @@ impl Monitor {
             let withdrawn = observation.consciousness.map(|level| Level::of(level.number().into()));
             self.alarms.withdraw_value(patient, Condition::Consciousness, withdrawn);
         }
+        for (sign, tenths) in observation.limited() {
+            let withdrawn = Level::of(f64::from(tenths) / 10.0);
+            self.alarms.withdraw_value(patient, Condition::Observed(sign), Some(withdrawn));
+        }
         let rightly = self.score_priority(
             cx,
             patient,

@@ -268,6 +268,51 @@ async fn accepted_observation_does_not_hide_a_new_one_even_on_standby() {
 }
 
 #[tokio::test]
+async fn observed_alarm_keeps_its_worst_value() {
+    for (first, second, worst, text) in [
+        (190, 125, 190, "observed HR 125: outside limits, worst value 190"),
+        (28, 45, 28, "observed HR 45: outside limits, worst value 28"),
+        (30, 125, 30, "observed HR 125: outside limits, worst value 30"),
+        (125, 30, 30, "observed HR 30: outside limits"),
+        (125, 190, 190, "observed HR 190: outside limits"),
+    ] {
+        let mut scene = Scene::new().await;
+        scene.make_child().await;
+        for pulse in [first, second] {
+            scene.observe(json!({ "pulse": pulse })).await;
+            scene.run(5, &normal());
+        }
+        assert_eq!(
+            (scene.call()["worst"].as_f64(), &scene.call()["text"]),
+            (Some(worst.into()), &json!(text))
+        );
+    }
+}
+
+#[tokio::test]
+async fn withdrawn_observation_is_not_the_worst_value() {
+    let mut scene = Scene::new().await;
+    scene.make_child().await;
+    for pulse in [190, 125] {
+        scene.observe(json!({ "pulse": pulse })).await;
+        scene.run(5, &normal());
+    }
+    scene.ward.observations().withdraw_observation(&id("P001"), 1, &by()).await.unwrap();
+    scene.run(5, &normal());
+    assert_eq!(scene.call()["text"], "observed HR 125: outside limits");
+}
+
+#[tokio::test]
+async fn alarm_text_does_not_round_a_temperature() {
+    for temperature in [30.4, 33.5, 34.9, 39.6] {
+        let scene = Scene::new().await;
+        scene.make_child().await;
+        scene.observe(json!({ "temperature": temperature })).await;
+        assert_eq!(scene.call()["text"], format!("observed TEMP {temperature}: outside limits"));
+    }
+}
+
+#[tokio::test]
 async fn two_distant_artefacts_make_no_alarm() {
     let mut scene = Scene::new().await;
     for _ in 0..2 {
