@@ -7,7 +7,7 @@ use protocol::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{Alarm, Alarms, Change, Condition, Finding, Key, Priority, Step, UNMEASURED_AFTER};
+use super::{Alarm, Alarms, Arrhythmia, Change, Condition, Finding, Key, Priority, Step, UNMEASURED_AFTER};
 
 /// The most alarms of devices that one alarm lists.
 const MAX_RELAYED: usize = 8;
@@ -21,10 +21,14 @@ pub(crate) struct Relayed {
 }
 
 impl Relayed {
+    fn is_named(&self, parts: &[&str]) -> bool {
+        let name = self.name.to_uppercase().replace(|c: char| !c.is_alphabetic(), "");
+        parts.iter().any(|part| name.contains(part))
+    }
+
     /// Whether its name is one that monitors use for asystole or ventricular fibrillation.
     fn is_arrest(&self) -> bool {
-        let name = self.name.to_uppercase().replace(|c: char| !c.is_alphabetic(), "");
-        ["ASYST", "VFIB", "VENTFIB", "VENTRICULARFIB"].iter().any(|part| name.contains(part))
+        self.is_named(&["ASYST", "VFIB", "VENTFIB", "VENTRICULARFIB"])
     }
 }
 
@@ -33,6 +37,17 @@ impl Alarm {
     #[must_use]
     pub fn reports_arrest(&self) -> bool {
         self.condition.is_arrest() || self.relayed.iter().any(|one| one.active.is_some() && one.is_arrest())
+    }
+
+    /// Whether the alarm is for a possible arrest: ventricular tachycardia or a missing pulse.
+    #[must_use]
+    pub fn suggests_arrest(&self) -> bool {
+        let names = ["VTACH", "VENTTACH", "VENTRICULARTACH"];
+        matches!(
+            self.condition,
+            Condition::NoPulse
+                | Condition::Rhythm(Arrhythmia::VentricularTachycardia | Arrhythmia::PulseLost)
+        ) || self.relayed.iter().any(|one| one.active.is_some() && one.is_named(&names))
     }
 
     /// The names of the device's own alarms: the active ones, or all if they have ended.

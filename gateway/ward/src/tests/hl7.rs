@@ -365,6 +365,17 @@ async fn monitors_asystole_is_listed_first() {
 }
 
 #[tokio::test]
+async fn monitors_ventricular_tachycardia_is_listed_before_an_older_alarm() {
+    let scene = Scene::new().await;
+    scene.stream(1, "42", &pressure(150_021, 60, "")).await;
+    (0..10).for_each(|_| scene.wait(1));
+    let first = || scene.0.ward.monitoring().alarms().swap_remove(0);
+    assert_eq!(first().priority, Priority::High);
+    scene.monitor_alarm("ECG_V_TACHY", "PH", "start").await;
+    assert_eq!(first().text, "MONITOR ALARM: ECG V TACHY");
+}
+
+#[tokio::test]
 async fn silent_monitor_raises_no_data() {
     for (messages, rows) in [(5, WELL), (2, WELL), (1, WELL), (1, "OBX||NM|150456^^MDC||97")] {
         let scene = Scene::new().await;

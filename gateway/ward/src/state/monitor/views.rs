@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use alarms::{Alarm, Arrhythmia, Condition, Priority, Sign, State as AlarmState, Step};
+use alarms::{Alarm, Condition, Priority, Sign, State as AlarmState, Step};
 use gateway_model::{
     event::{QuantityView, rfc3339},
     time::millis,
@@ -126,11 +126,7 @@ impl Monitor {
                 alarm.condition == Condition::NoHeartbeat,
                 !self.makes_call(alarm),
                 alarm.call.reminded().is_some(),
-                !matches!(
-                    alarm.condition,
-                    Condition::NoPulse
-                        | Condition::Rhythm(Arrhythmia::VentricularTachycardia | Arrhythmia::PulseLost)
-                ),
+                !alarm.suggests_arrest(),
                 !alarm.condition.is_physiological(),
             )
         };
