@@ -73,11 +73,26 @@ impl Alarms {
         self.expect(patient, condition, now);
     }
 
-    /// Forgets an ongoing alarm's worst value if it was entered in error. The next finding replaces it.
-    pub fn withdraw_value(&mut self, patient: &PatientId, condition: Condition, value: Option<Level>) {
-        if let Some(alarm) = self.active.get_mut(&Key::live(Some(patient), condition)) {
-            alarm.worst.take_if(|worst| alarm.gone.is_none() && Some(*worst) == value);
+    /// Recomputes an alarm's last and worst values after a withdrawal. `entries` are the observations of its sign,
+    /// oldest first, with a finding unless they are normal or withdrawn.
+    pub fn revise_values(
+        &mut self,
+        patient: &PatientId,
+        condition: Condition,
+        entries: &[(UnixMillis, Option<Finding>)],
+        now: Now,
+    ) {
+        let Some(alarm) = self.active.get_mut(&Key::live(Some(patient), condition)) else { return };
+        let first = entries.iter().rposition(|(at, _)| *at <= alarm.began.wall).unwrap_or(0);
+        let mut revised = Alarm { worst: None, priority: Priority::Low, ..alarm.clone() };
+        for found in entries.iter().skip(first).filter_map(|(_, found)| *found) {
+            (revised.value, revised.limit) = (found.value, found.limit);
+            revised.note_worst(found.value, found.priority, None);
+            revised.priority = revised.priority.max(found.priority);
         }
+        (alarm.value, alarm.limit, alarm.worst) =
+            (revised.value, revised.limit, revised.worst.or(alarm.value));
+        self.changes.push(alarm.change(None, now));
     }
 
     /// Handles a condition that can no longer be measured: closes its alarm only if a staff member has accepted it.

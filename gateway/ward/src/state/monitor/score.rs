@@ -6,6 +6,7 @@ use alarms::{Condition, Finding, Level, Limits, Moment, Priority, ReceivedSample
 use gateway_model::{
     event::rfc3339,
     news2::{Consciousness, Part, Risk, Signs, Total},
+    observation::Observation,
     view::{News2View, PartView},
 };
 use gateway_store::observations::ObservationRecord;
@@ -349,13 +350,8 @@ impl Monitor {
         }
         if let Some(found) = chart.consciousness().and_then(reduced_consciousness) {
             self.alarms.correct(patient, Condition::Consciousness, *at, Some(found.priority), now);
-            let withdrawn = observation.consciousness.map(|level| Level::of(level.number().into()));
-            self.alarms.withdraw_value(patient, Condition::Consciousness, withdrawn);
         }
-        for (sign, tenths) in observation.limited() {
-            let withdrawn = Level::of(f64::from(tenths) / 10.0);
-            self.alarms.withdraw_value(patient, Condition::Observed(sign), Some(withdrawn));
-        }
+        self.revise_observed_alarms(cx, wrong, all, now);
         let rightly = self.score_priority(
             cx,
             patient,
@@ -367,6 +363,27 @@ impl Monitor {
         // If this was the only observation, remove the chart, unless device readings alone warrant a NEWS2 alarm.
         if was_only && rightly.is_none() {
             self.charts.remove(patient);
+        }
+    }
+
+    /// Removes a withdrawn observation's values from the open alarms.
+    fn revise_observed_alarms(
+        &mut self,
+        cx: Context<'_>,
+        ObservationRecord { patient, observation: wrong, .. }: &ObservationRecord,
+        all: &[(u64, ObservationRecord)],
+        now: Now,
+    ) {
+        let Some(person) = cx.directory.get(patient) else { return };
+        for (condition, _) in findings(wrong, &person.limits) {
+            let entries = all.iter().filter_map(|(_, one)| {
+                let (_, found) =
+                    findings(&one.observation, &person.limits).find(|(of, _)| *of == condition)?;
+                Some((one.at, found.filter(|_| one.withdrawn_by.is_none())))
+            });
+            let mut entries: Vec<_> = entries.collect();
+            entries.sort_by_key(|(at, _)| *at);
+            self.alarms.revise_values(patient, condition, &entries, now);
         }
     }
 
@@ -448,16 +465,7 @@ impl Monitor {
                 Finding { value: Some(Level::of(score.points.into())), ..Finding::of(priority) },
             )
         });
-        let signs = observation.limited().filter_map(|(sign, tenths)| {
-            Some((
-                Condition::Observed(sign),
-                beyond(&person.limits, sign, Level::of(f64::from(tenths) / 10.0))?,
-            ))
-        });
-        let drowsy = observation
-            .consciousness
-            .and_then(|level| reduced_consciousness(level.number()))
-            .map(|found| (Condition::Consciousness, found));
+        let abnormal = findings(observation, &person.limits).filter_map(|(of, found)| Some((of, found?)));
         let is_unreported = |(condition, found): &(Condition, Finding)| {
             found.priority > Priority::Low
                 && self.alarms.get(Some(patient), *condition).is_none_or(|alarm| {
@@ -470,7 +478,7 @@ impl Monitor {
                 })
         };
         if let Some((condition, found)) =
-            signs.chain(drowsy).chain(scored).filter(is_unreported).max_by_key(|(_, found)| found.priority)
+            abnormal.chain(scored).filter(is_unreported).max_by_key(|(_, found)| found.priority)
         {
             self.alarms.report_observed(
                 patient,
@@ -520,6 +528,18 @@ impl Monitor {
 fn beyond(limits: &Limits, sign: Sign, value: Level) -> Option<Finding> {
     let rule = limits.rule(sign)?;
     Some(Finding { value: Some(value), limit: rule.passed_by(value), ..Finding::of(rule.priority(value)?) })
+}
+
+/// The alarm condition of each value in an observation, with a finding if the value is abnormal.
+fn findings(
+    observation: &Observation,
+    limits: &Limits,
+) -> impl Iterator<Item = (Condition, Option<Finding>)> {
+    let signs = observation.limited().map(|(sign, tenths)| {
+        (Condition::Observed(sign), beyond(limits, sign, Level::of(f64::from(tenths) / 10.0)))
+    });
+    let level = observation.consciousness;
+    signs.chain(level.map(|level| (Condition::Consciousness, reduced_consciousness(level.number()))))
 }
 
 /// Reduced consciousness needs its own alarm: NEWS2 gives a confused or unresponsive adult only 3 points, and a child none.

@@ -290,16 +290,24 @@ async fn observed_alarm_keeps_its_worst_value() {
 }
 
 #[tokio::test]
-async fn withdrawn_observation_is_not_the_worst_value() {
-    let mut scene = Scene::new().await;
-    scene.make_child().await;
-    for pulse in [190, 125] {
-        scene.observe(json!({ "pulse": pulse })).await;
+async fn withdrawal_leaves_the_worst_of_the_other_values() {
+    for (pulses, withdrawn, value, worst) in [
+        (&[190, 125][..], 1, 125.0, 125.0),
+        (&[180, 220, 125], 2, 125.0, 180.0),
+        (&[190, 190, 125], 2, 125.0, 190.0),
+        (&[190, 125, 80], 1, 125.0, 125.0),
+        (&[125, 190, 80], 2, 125.0, 125.0),
+    ] {
+        let mut scene = Scene::new().await;
+        scene.make_child().await;
+        for pulse in pulses {
+            scene.observe(json!({ "pulse": pulse })).await;
+            scene.run(5, &normal());
+        }
+        scene.ward.observations().withdraw_observation(&id("P001"), withdrawn, &by()).await.unwrap();
         scene.run(5, &normal());
+        assert_eq!([&scene.call()["value"], &scene.call()["worst"]], [value, worst], "{pulses:?}");
     }
-    scene.ward.observations().withdraw_observation(&id("P001"), 1, &by()).await.unwrap();
-    scene.run(5, &normal());
-    assert_eq!(scene.call()["text"], "observed HR 125: outside limits");
 }
 
 #[tokio::test]
