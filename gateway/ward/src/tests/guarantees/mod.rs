@@ -5,6 +5,7 @@ mod connections;
 mod consciousness;
 mod home;
 mod news2;
+mod observed;
 mod phones;
 mod properties;
 mod reconciliation;
