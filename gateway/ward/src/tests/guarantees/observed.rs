@@ -56,3 +56,17 @@ async fn alarm_text_does_not_round_a_temperature() {
         assert_eq!(scene.call()["text"], format!("observed TEMP {temperature}: outside limits"));
     }
 }
+
+#[tokio::test]
+async fn withdrawn_only_value_is_not_the_worst_of_a_later_one() {
+    let mut scene = Scene::new().await;
+    scene.make_child().await;
+    scene.observe(json!({"pulse": 190})).await;
+    scene.run(5, &normal());
+    scene.ward.observations().withdraw_observation(&id("P001"), 1, &by()).await.unwrap();
+    scene.run(5, &normal());
+    scene.observe(json!({"pulse": 125})).await;
+    let alarms = scene.alarms();
+    assert_eq!([&alarms[0]["value"], &alarms[0]["worst"]], [125.0; 2], "{alarms:?}");
+    assert_eq!(alarms[1]["latch"], "correction", "{alarms:?}");
+}
