@@ -57,12 +57,14 @@ pub(crate) fn middles(points: &[Option<(f32, f32)>]) -> Vec<Option<f32>> {
     points.iter().map(|point| point.map(|(least, greatest)| f32::midpoint(least, greatest))).collect()
 }
 
-/// The 10th and 90th percentiles of the points; `None` if there are no values.
-pub(crate) fn typical_range(points: &[Option<f32>]) -> Option<(f32, f32)> {
-    let mut known: Vec<f32> = points.iter().copied().flatten().collect();
-    known.sort_by(f32::total_cmp);
-    let last = known.len().checked_sub(1)?;
-    Some((*known.get(last / 10)?, *known.get(last - last / 10)?))
+/// The 10th percentile of the points' minima and the 90th of their maxima, so that both ends are measured values.
+/// `None` if there are no values.
+pub(crate) fn typical_range(points: &[Option<(f32, f32)>]) -> Option<(f32, f32)> {
+    let (mut minima, mut maxima): (Vec<f32>, Vec<f32>) = points.iter().copied().flatten().unzip();
+    minima.sort_by(f32::total_cmp);
+    maxima.sort_by(f32::total_cmp);
+    let last = minima.len().checked_sub(1)?;
+    Some((*minima.get(last / 10)?, *maxima.get(last - last / 10)?))
 }
 
 #[cfg(test)]
@@ -71,9 +73,9 @@ mod tests {
 
     #[test]
     fn typical_range_is_the_10th_to_90th_percentile() {
-        let points: Vec<_> = (0..=20_u8).map(|n| Some(f32::from(n))).chain([None]).collect();
+        let points: Vec<_> = (0..=20_u8).map(|n| Some((n.into(), n.into()))).chain([None]).collect();
         assert_eq!(typical_range(&points), Some((2.0, 18.0)));
-        assert_eq!(typical_range(&[None, Some(7.0)]), Some((7.0, 7.0)));
+        assert_eq!(typical_range(&[None, Some((125.0, 190.0))]), Some((125.0, 190.0)));
         assert_eq!(typical_range(&[None]), None);
     }
 

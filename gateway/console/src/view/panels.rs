@@ -79,7 +79,7 @@ pub(super) fn titled(title: &str, palette: Palette) -> Block<'static> {
 }
 
 /// The unaccepted alarms of discharged patients, who have no row. The banner may be showing another alarm.
-fn alarms_without_a_bed(width: usize, cx: Context<'_>) -> Vec<Line<'static>> {
+pub(super) fn alarms_without_a_bed(width: usize, cx: Context<'_>) -> Vec<Line<'static>> {
     let Context { state, palette, .. } = cx;
     let mut lines: Vec<Line<'_>> = state
         .calls
@@ -182,14 +182,13 @@ pub(super) fn trend_lines(
     let mut lines = Vec::new();
     for sign in trend_signs(cx.state, patient, span) {
         let points = points(trend, sign.quantity());
-        let middles = middles(points);
         let format_value = |value: f32| sign.said(value.into());
         // Exclude the last point: it is incomplete and would differ between consoles.
-        let whole = middles.split_last().map_or(&[][..], |(_, whole)| whole);
+        let whole = points.split_last().map_or(&[][..], |(_, whole)| whole);
         // The label avoids "usual", which would make a deterioration look like the patient's baseline.
         let word = if typical_range(whole).is_some() { "mostly" } else { "so far" };
         let usual = typical_range(whole)
-            .or_else(|| typical_range(&middles))
+            .or_else(|| typical_range(points))
             .map(|(low, high)| (format_value(low), format_value(high)));
         let is_insecure =
             trend.signs.iter().any(|drawn| drawn.name == sign.quantity() && drawn.origin.is_some());
@@ -202,7 +201,7 @@ pub(super) fn trend_lines(
         let bed = cx.state.patient(patient).map(|patient| Bed::new(patient, Duration::ZERO));
         let label = bed.map_or_else(|| sign.label(), |bed| label(&bed, sign));
         let bars = match height {
-            1 => vec![chart::bars(&middles, sign, width)],
+            1 => vec![chart::bars(&middles(points), sign, width)],
             height => chart::ranges(points, sign, width, height),
         };
         for (row, bar) in bars.into_iter().enumerate() {
