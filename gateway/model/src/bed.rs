@@ -214,7 +214,10 @@ impl BedLabel {
             Condition::TooHigh(sign) => format!("{} high", sign.label()),
             Condition::Rhythm(Arrhythmia::VentricularFibrillation) if alarm.is_ongoing() => VF.into(),
             Condition::Rhythm(Arrhythmia::VentricularTachycardia) if alarm.is_ongoing() => "VT".into(),
-            Condition::Observed(sign) => format!("{} {}@", sign.label(), alarm.value.unwrap_or_default()),
+            Condition::Observed(sign) => {
+                let worst = alarm.earlier_worst().map(|worst| format!(" was {worst}")).unwrap_or_default();
+                format!("{} {}@{worst}", sign.label(), alarm.value.unwrap_or_default())
+            }
             Condition::Score => format!("NEWS2 {}", alarm.value.unwrap_or_default()),
             Condition::Consciousness | Condition::DeviceAlarm => {
                 alarm.course.figures.as_deref().map_or_else(|| alarm.condition.said(), sanitise_line)

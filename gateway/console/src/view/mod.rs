@@ -78,11 +78,9 @@ pub(crate) fn draw(frame: &mut Frame<'_>, state: &State, palette: Palette, now: 
         bed::draw(frame, middle, open, cx);
         Layout::vertical([Length(bed::NUMBERS), Fill(1)]).areas(middle)
     } else {
-        let [beds, below] = ward_areas(middle, state);
+        let [beds, below] = ward_areas(middle, cx);
         drawn.beds = ward::draw(frame, beds, cx);
-        if !state.is_small {
-            panels::draw(frame, below, cx);
-        }
+        panels::draw(frame, below, cx);
         [beds, below]
     };
     if let Some(screen) = state.screens.last() {
@@ -98,10 +96,13 @@ pub(crate) fn draw(frame: &mut Frame<'_>, state: &State, palette: Palette, now: 
 }
 
 /// Splits the area between the beds and the panels below. The split depends only on the bed count and screen size, so
-/// events never move a bed.
-fn ward_areas(area: Rect, state: &State) -> [Rect; 2] {
-    let beds = cells(state.patients.len()).max(2).saturating_add(1);
-    let beds = if state.is_small { area.height } else { beds.min(area.height - area.height * 3 / 10) };
+/// events never move a bed. A small terminal has room only for the alarms of discharged patients.
+fn ward_areas(area: Rect, cx: Context<'_>) -> [Rect; 2] {
+    let beds = if cx.state.is_small {
+        area.height.saturating_sub(cells(panels::alarms_without_a_bed(area.width.into(), cx).len()))
+    } else {
+        cells(cx.state.patients.len()).max(2).saturating_add(1).min(area.height - area.height * 3 / 10)
+    };
     Layout::vertical([Length(beds), Fill(1)]).areas(area)
 }
 

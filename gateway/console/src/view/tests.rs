@@ -145,6 +145,15 @@ fn news2_column_appears_only_with_a_score() {
         key(&mut beds, crossterm::event::KeyCode::Enter);
         assert_shows(&drawn(&mut beds, (120, 40), START), &["NEWS2", "call critical care NOW"]);
     }
+    // The column gives way to the value of an alarm.
+    let mut beds = beds(3);
+    let fever = Condition::Observed(::alarms::Sign::Temperature);
+    let fever = AlarmView { value: Some(39.6), ..alarm_fixture(fever, "observed TEMP 39.6: outside limits") };
+    let low = AlarmView { priority: Priority::Low, ..alarm_fixture(Condition::FingerOff, "SpO2 sensor off") };
+    (beds.patients[0].news2, beds.patients[0].needs) = (Some(Box::new(score(Some(7)))), vec![fever, low]);
+    for width in 40..=80 {
+        assert_shows(&drawn(&mut beds, (width, 24), START), &["TEMP 39.6"]);
+    }
 }
 
 #[test]

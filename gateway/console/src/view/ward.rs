@@ -52,6 +52,8 @@ const PRESSURE: usize = 8;
 /// Minimum widths of alarm text and names when the blood pressure or anomaly column is shown: enough for
 /// `TEMP 39.5 > 38.5;+1` and `patient_12`.
 const COMPACT_WIDTHS: (usize, usize) = (20, 10);
+/// The same for the NEWS2 column: enough for `TEMP 39.6@;+1`.
+const NARROWEST_WIDTHS: (usize, usize) = (13, 9);
 
 /// The ward table's visible columns and their widths.
 #[derive(Default)]
@@ -83,7 +85,6 @@ impl Columns {
             signs: if is_narrow { &[Sign::Heart, Sign::Oxygen] } else { &Sign::ALL },
             has_age: !is_narrow,
             has_trend: state.is_wide,
-            has_score: !is_narrow && state.patients.iter().any(|patient| patient.news2.is_some()),
             is_mixed: state.is_partly_simulated(),
             has_insecure: !is_narrow
                 && (state.wearables.iter().any(|wearable| wearable.origin.is_some())
@@ -93,14 +94,20 @@ impl Columns {
             ..Self::default()
         };
         let has_rooms = state.patients.iter().any(|patient| patient.room.is_some());
-        let free = usize::from(width)
-            .saturating_sub(COMPACT_WIDTHS.0 + COMPACT_WIDTHS.1 + if has_rooms { 5 } else { 0 });
+        let beside_rooms = usize::from(width).saturating_sub(if has_rooms { 5 } else { 0 });
+        found.has_score = !is_narrow
+            && found.used() + SIGN + NARROWEST_WIDTHS.0 + NARROWEST_WIDTHS.1 <= beside_rooms
+            && state.patients.iter().any(|patient| patient.news2.is_some());
+        let free = beside_rooms.saturating_sub(COMPACT_WIDTHS.0 + COMPACT_WIDTHS.1);
         found.has_pressure =
             !is_narrow && found.used() + PRESSURE <= free && beds().any(|bed| bed.has_pressure());
         found.has_anomaly =
             !is_narrow && found.used() + SIGN <= free && beds().any(|bed| bed.has_mqtt_monitor());
-        let least =
-            if found.has_pressure || found.has_anomaly { COMPACT_WIDTHS } else { (ALARM_TEXT_WIDTH.0, 9) };
+        let least = if found.has_pressure || found.has_anomaly {
+            COMPACT_WIDTHS
+        } else {
+            (ALARM_TEXT_WIDTH.0, NARROWEST_WIDTHS.1)
+        };
         // Measure alarm text without its duration, so that the columns do not shift as time passes.
         let first = state.patients.iter().filter_map(|patient| patient.needs.first());
         let words = first

@@ -354,8 +354,8 @@ fn discharged_patients_alarm_is_listed_beside_a_more_urgent_one() {
         ..alarm_fixture(Condition::TooLow(::alarms::Sign::SpO2), "SpO2 82 < 90, discharged")
     });
     ward.apply_event(WardEvent::Alarms(list), START);
-    for size in [(80, 24), (120, 40)] {
-        let parts = ["!!! room 3, Name 3: NO HEARTBEAT", "!!! room 99, Name 99: SpO2 82 < 90, discharged"];
+    for size in [(40, 12), (59, 24), (80, 15), (80, 24), (120, 40)] {
+        let parts = ["!!! room 3, Name 3: NO HEARTBEAT", "!!! room 99, Name 99: SpO2 82 < 90"];
         assert_shows(&drawn(&mut ward, size, START), &parts);
     }
 }
@@ -384,6 +384,17 @@ fn narrow_row_abbreviates_an_observation_before_cutting_it() {
     }
     assert_eq!(line(Priority::High, 10), "HR 190@;+1");
     assert_eq!(line(Priority::Low, 9), "HR …;+1");
+}
+
+#[test]
+fn abbreviated_observation_keeps_its_worst_value() {
+    let mut alarm = alarm_fixture(
+        Condition::Observed(::alarms::Sign::HeartRate),
+        "observed HR 125: outside limits, worst value 190",
+    );
+    (alarm.value, alarm.worst) = (Some(125.0), Some(190.0));
+    let words = [gateway_model::bed::BedLabel::of(&alarm, std::time::Duration::ZERO)];
+    assert_eq!([26, 12].map(|width| ward::fitting(&words, width)), ["HR 125@ was 190", "HR 125@ was…"]);
 }
 
 #[test]
