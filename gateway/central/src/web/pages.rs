@@ -122,9 +122,14 @@ fn contact_indicator(clinic: &ClinicStatus) -> Markup {
 
 /// Renders the open alarms. A silent clinic's alarms stay in the list, marked as last known.
 fn alarms(clinics: &[ClinicStatus]) -> Markup {
-    let mut all: Vec<_> =
-        clinics.iter().flat_map(|clinic| clinic.alarms.iter().map(move |alarm| (clinic, alarm))).collect();
-    all.sort_by_key(|(_, alarm)| (alarm.priority, alarm.owner.is_some(), std::cmp::Reverse(alarm.for_ms)));
+    let mut all: Vec<_> = clinics
+        .iter()
+        .flat_map(|clinic| clinic.alarms.iter().enumerate().map(move |(rank, alarm)| (rank, clinic, alarm)))
+        .collect();
+    // Each gateway ranks its own alarms, with cardiac arrests first.
+    all.sort_by_key(|(rank, _, alarm)| {
+        (alarm.priority, alarm.owner.is_some(), *rank, std::cmp::Reverse(alarm.for_ms))
+    });
     all.truncate(MAX_LISTED_ALARMS);
     let open = clinics.iter().fold(0_usize, |sum, clinic| sum.saturating_add(clinic.open_alarms));
     let silent = clinics.iter().filter(|clinic| clinic.silent).count();
@@ -136,7 +141,7 @@ fn alarms(clinics: &[ClinicStatus]) -> Markup {
         } @else {
             div.table { table {
                 thead { tr { th { "Alarm" } th { "Clinic" } th { "Patient" } th { "Duration" } th { "Responder" } } }
-                tbody { @for (clinic, alarm) in &all { tr {
+                tbody { @for (_, clinic, alarm) in &all { tr {
                     td { span.severe[alarm.priority == Priority::High].caution[alarm.priority == Priority::Medium] { (short(&alarm.text)) } }
                     td data-head="Clinic" { (link(clinic)) }
                     td data-head="Patient" { (alarm.patient.as_deref().map_or_else(|| "the gateway".into(), short)) }
@@ -212,6 +217,24 @@ mod tests {
                 clinic
             });
         assert!(region(&clinics).into_string().contains("SpO2 low"));
+    }
+
+    #[test]
+    fn alarm_list_keeps_each_clinics_order_of_urgency() {
+        let alarm = |text: &str, for_ms| Alarm {
+            patient: None,
+            priority: Priority::High,
+            text: text.into(),
+            owner: None,
+            with: None,
+            for_ms,
+        };
+        let (mut one, mut other) = (ClinicStatus::default(), ClinicStatus::default());
+        one.alarms = vec![alarm("HR 150", 70_000), alarm("SpO2 84", 80_000)];
+        other.alarms = vec![alarm("NO HEARTBEAT", 1_000), alarm("NEWS2 7", 60_000)];
+        let page = alarms(&[one, other]).into_string();
+        let places = ["HR 150", "NO HEARTBEAT", "SpO2 84", "NEWS2 7"].map(|text| page.find(text).unwrap());
+        assert!(places.is_sorted(), "{page}");
     }
 
     #[test]
