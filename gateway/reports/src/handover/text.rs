@@ -355,6 +355,16 @@ mod tests {
     }
 
     #[test]
+    fn observed_alarm_names_an_earlier_worst_value() {
+        let mut alarm = fixtures::alarm_fixture(Condition::Observed(alarms::Sign::HeartRate), "");
+        let texts = [190.0, 125.0].map(|worst| {
+            (alarm.value, alarm.worst) = (Some(125.0), Some(worst));
+            Translator { language: Language::English }.alarm(&alarm)
+        });
+        assert!(texts[0].ends_with(", worst value 190") && !texts[1].contains("worst"), "{texts:?}");
+    }
+
+    #[test]
     fn alarm_course_is_translated() {
         for (condition, course, text) in [
             ("heart_rate_low", r#"{"count": 3, "settling": true}"#, "HR 28 < 50 (3-mal), vorerst behoben"),
