@@ -7,9 +7,11 @@ use clap::{Args, Subcommand};
 use gateway_console::table::table;
 use gateway_model::{
     discharge, exit,
+    messages::Language,
     person::Details,
     record::{Field, Fields},
     request::{Request, operations as op},
+    text::variant_name,
     time,
     view::{ClinicView, PersonView},
 };
@@ -301,6 +303,9 @@ pub(super) async fn patient(command: PatientCommand) -> Result<(), ExitError> {
         PatientCommand::Unmonitor { common, patient, sign } => {
             if let Ok(person) = common.call(op::Person { patient: patient.clone() }).await {
                 open_alarms(&common, &person.id).await.iter().for_each(|warning| warn(warning));
+            }
+            if let Some(risk) = Language::English.get(&format!("unmonitor.risk.{}", variant_name(sign))) {
+                warn(risk);
             }
             let text = |signs: &Vec<Sign>| {
                 let labels: Vec<&str> = signs.iter().map(|sign| sign.label()).collect();

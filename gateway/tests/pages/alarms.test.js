@@ -134,6 +134,7 @@ test("monitoring of a lost parameter can be stopped from its alarm", async () =>
   ward.wearable("W002", "finger", "off");
   await shows(".needs", "SpO2 not measured");
   await page.locator(".needs li", { hasText: "SpO2 not measured" }).getByRole("button", { name: "Stop monitoring" }).click();
+  await shows("dialog[open]", "cardiac arrest is NOT detected");
   await press("Stop monitoring");
   await shows(".monitoring", "SpO₂ NOT MONITORED");
 });

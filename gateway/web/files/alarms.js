@@ -5,7 +5,7 @@ import { isOngoing, said, escalationText } from "./bed.js";
 import { attempt, cancel, notice, request, show } from "./dialog.js";
 import { h, keyedList, setText } from "./dom.js";
 import * as live from "./live.js";
-import { duration, t } from "./words.js";
+import { duration, isKnown, t } from "./words.js";
 
 /** @import { Alarm } from "./types.js" */
 
@@ -43,8 +43,9 @@ const term = ({ condition, patient }) => condition === "no_heartbeat" && live.pa
 /** Marks the vital sign that an alarm reports as missing as no longer monitored, after confirmation. @param {Alarm} alarm */
 function unmonitor(alarm) {
   const sign = alarm.missing_sign;
+  const risk = `unmonitor.risk.${sign}`;
   return request(t("unmonitor.sure", { sign: alarm.sign ?? "HR", who: place(alarm) }), [], t("unmonitor"),
-    () => ask("unmonitor", { patient: alarm.patient, sign }), t("unmonitor.hint") + (sign === "heart_rate" ? ` ${t("unmonitor.rhythm")}` : ""));
+    () => ask("unmonitor", { patient: alarm.patient, sign }), t("unmonitor.hint") + (isKnown(risk) ? ` ${t(risk)}` : ""));
 }
 
 /**
