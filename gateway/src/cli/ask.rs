@@ -50,9 +50,14 @@ pub(super) fn confirm(yes: bool, warnings: &[String], question: &str) -> Result<
     confirm_if_interactive(yes || warnings.is_empty(), &host::plain::printable(question))
 }
 
-/// Fetches a patient's open alarms; empty if the caller may not see alarms.
+/// Fetches the open alarms; empty if the caller may not see alarms.
+pub(super) async fn all_alarms(common: &CommonArgs) -> Vec<AlarmView> {
+    common.call(op::Alarms { past: None, patient: None }).await.unwrap_or_default()
+}
+
+/// Fetches one patient's open alarms.
 pub(super) async fn alarms_of(common: &CommonArgs, patient: &str) -> Vec<AlarmView> {
-    let mut alarms = common.call(op::Alarms { past: None, patient: None }).await.unwrap_or_default();
+    let mut alarms = all_alarms(common).await;
     alarms.retain(|alarm| alarm.patient.as_deref() == Some(patient));
     alarms
 }
@@ -104,7 +109,18 @@ pub(super) async fn matching_patients_line(
 ) -> String {
     // Ignore errors: a gateway of the first release has neither this request nor unpaired patients.
     let people = common.call(op::People { all: false }).await.unwrap_or_default();
-    let mut ids: Vec<&str> = people.iter().filter(|one| is(one)).map(|one| one.id.as_str()).collect();
+    ids_line(label, people.iter().filter(|one| is(one)).map(|one| one.id.as_str()).collect())
+}
+
+/// A line that names the patients who have an open alarm but are not among `beds`; empty if there are none.
+pub(super) fn discharged_alarms_line(alarms: &[AlarmView], beds: &[PatientView]) -> String {
+    let ids = alarms.iter().filter_map(|alarm| alarm.patient.as_deref());
+    let ids = ids.filter(|id| beds.iter().all(|bed| bed.id != *id));
+    ids_line("OPEN ALARMS of discharged patients (see gateway alarms): ", ids.collect())
+}
+
+fn ids_line(label: &str, ids: BTreeSet<&str>) -> String {
+    let mut ids = Vec::from_iter(ids);
     ids.sort_by_cached_key(|id| gateway_model::bed::natural_sort_key(id));
     if ids.is_empty() {
         String::new()

@@ -17,7 +17,10 @@ use super::{
     AccessCommand, CliCommand, CommonArgs, StaffCommand, alarms,
     alert::{AlertOptions, alert},
     appliance,
-    ask::{PatientNames, confirm_if_interactive, device_names, matching_patients_line},
+    ask::{
+        PatientNames, all_alarms, confirm_if_interactive, device_names, discharged_alarms_line,
+        matching_patients_line,
+    },
     backup, channels, invite, journal, limit_preview, news2, now,
     pairing::{network, pair},
     patient,
@@ -69,18 +72,7 @@ impl CliCommand {
             }
             Self::Web { common, network } => web::web(&common, network).await,
             Self::Status { common } => show_status(&common).await,
-            Self::Patients { common, wide } => {
-                let has_nothing = |one: &PersonView| !one.has_computer && one.wearables.is_empty();
-                let others = match common.json {
-                    true => String::new(),
-                    false => {
-                        matching_patients_line(&common, "NOT MONITORED, nothing is paired: ", has_nothing)
-                            .await
-                    }
-                };
-                let render = |beds: &[PatientView]| patients(beds, wide).trim_end().to_owned() + &others;
-                common.print_visible(op::Patients {}, render).await
-            }
+            Self::Patients { common, wide } => list_beds(&common, wide).await,
             Self::Wearables { common, wide } => wearables::list(&common, wide).await,
             Self::Alarms { common, by_shift: true, .. } => {
                 common.print(op::Shifts {}, |view| gateway_console::shifts::shifts(view).join("\n")).await
@@ -205,6 +197,21 @@ impl CliCommand {
         }?;
         Ok(Exit::Done)
     }
+}
+
+async fn list_beds(common: &CommonArgs, wide: bool) -> Result<(), ExitError> {
+    let has_nothing = |one: &PersonView| !one.has_computer && one.wearables.is_empty();
+    let (unpaired, alarms) = match common.json {
+        true => Default::default(),
+        false => (
+            matching_patients_line(common, "NOT MONITORED, nothing is paired: ", has_nothing).await,
+            all_alarms(common).await,
+        ),
+    };
+    let render = |beds: &[PatientView]| {
+        patients(beds, wide).trim_end().to_owned() + &unpaired + &discharged_alarms_line(&alarms, beds)
+    };
+    common.print_visible(op::Patients {}, render).await
 }
 
 async fn show_status(common: &CommonArgs) -> Result<(), ExitError> {

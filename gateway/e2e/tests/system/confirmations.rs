@@ -51,6 +51,8 @@ fn standby_revocation_and_discharge_name_an_unanswered_alarm() {
     ] {
         ward.cli(&command.split(' ').collect::<Vec<_>>()).assert_exit(0, &["ACTIVE ALARM", "stay latched"]);
     }
+    let beds = ward.cli(&["patients"]).text();
+    assert!(beds.contains("OPEN ALARMS of discharged patients (see gateway alarms): P001"), "{beds}");
 }
 
 #[test]
@@ -72,6 +74,9 @@ fn reminders_and_unmonitored_signs_need_no_confirmation() {
         [120_000, 1_800_000, 60_000]
     );
     assert_eq!(ward.cli_json(&["patient", "unmonitor", "P001", "spo2"]), json!(["sp_o2"]));
+    for (sign, risk) in [("spo2", "cardiac arrest is NOT detected"), ("hr", "ventricular fibrillation")] {
+        ward.cli(&["patient", "unmonitor", "P001", sign]).assert_exit(0, &[risk]);
+    }
 }
 
 #[test]
