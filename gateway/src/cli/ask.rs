@@ -112,10 +112,12 @@ pub(super) async fn matching_patients_line(
     ids_line(label, people.iter().filter(|one| is(one)).map(|one| one.id.as_str()).collect())
 }
 
-/// A line that names the patients who have an open alarm but are not among `beds`; empty if there are none.
-pub(super) fn discharged_alarms_line(alarms: &[AlarmView], beds: &[PatientView]) -> String {
+/// A line that names the patients who have an open alarm but are not admitted; empty if there are none.
+pub(super) async fn discharged_alarms_line(common: &CommonArgs) -> String {
+    let alarms = all_alarms(common).await;
+    let Ok(admitted) = common.call(op::People { all: false }).await else { return String::new() };
     let ids = alarms.iter().filter_map(|alarm| alarm.patient.as_deref());
-    let ids = ids.filter(|id| beds.iter().all(|bed| bed.id != *id));
+    let ids = ids.filter(|id| admitted.iter().all(|person| person.id != *id));
     ids_line("OPEN ALARMS of discharged patients (see gateway alarms): ", ids.collect())
 }
 

@@ -6,7 +6,7 @@ use gateway_model::{
     exit,
     request::operations as op,
     text, time,
-    view::{HoursKind, PatientView, PersonView},
+    view::{HoursKind, PersonView},
 };
 use host::{
     LocalBoxed,
@@ -18,10 +18,9 @@ use super::{
     alert::{AlertOptions, alert},
     appliance,
     ask::{
-        PatientNames, all_alarms, confirm_if_interactive, device_names, discharged_alarms_line,
-        matching_patients_line,
+        PatientNames, confirm_if_interactive, device_names, discharged_alarms_line, matching_patients_line,
     },
-    backup, channels, invite, journal, limit_preview, news2, now,
+    backup, channels, invite, journal, limit_preview, line, news2, now,
     pairing::{network, pair},
     patient,
     print::{alerts, patients, refusals, status},
@@ -200,18 +199,13 @@ impl CliCommand {
 }
 
 async fn list_beds(common: &CommonArgs, wide: bool) -> Result<(), ExitError> {
+    common.print_visible(op::Patients {}, |beds| patients(beds, wide).trim_end().to_owned()).await?;
+    if common.json {
+        return Ok(());
+    }
     let has_nothing = |one: &PersonView| !one.has_computer && one.wearables.is_empty();
-    let (unpaired, alarms) = match common.json {
-        true => Default::default(),
-        false => (
-            matching_patients_line(common, "NOT MONITORED, nothing is paired: ", has_nothing).await,
-            all_alarms(common).await,
-        ),
-    };
-    let render = |beds: &[PatientView]| {
-        patients(beds, wide).trim_end().to_owned() + &unpaired + &discharged_alarms_line(&alarms, beds)
-    };
-    common.print_visible(op::Patients {}, render).await
+    let unpaired = matching_patients_line(common, "NOT MONITORED, nothing is paired: ", has_nothing).await;
+    (unpaired + &discharged_alarms_line(common).await).strip_prefix('\n').map_or(Ok(()), line)
 }
 
 async fn show_status(common: &CommonArgs) -> Result<(), ExitError> {
@@ -225,5 +219,5 @@ async fn show_status(common: &CommonArgs) -> Result<(), ExitError> {
     } else {
         status(&stands, &device_names(common).await)
     };
-    super::line(text.trim_end())
+    line(text.trim_end())
 }

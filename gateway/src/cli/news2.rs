@@ -16,7 +16,7 @@ use host::exit::ExitError;
 use super::{
     CommonArgs,
     alarms::priority,
-    ask::alarms_of,
+    ask::{alarms_of, all_alarms},
     line,
     news2_table::score_file,
     print::{name_and_id, or_dash, or_empty, with_label},
@@ -86,7 +86,7 @@ pub(super) async fn news2(
 }
 
 async fn print_urgent_patients(common: &CommonArgs) -> Result<(), ExitError> {
-    let alarms = common.call(op::Alarms { past: None, patient: None }).await.unwrap_or_default();
+    let alarms = all_alarms(common).await;
     let list = |heading: &str, applies: fn(&AlarmView) -> bool| {
         let patients: BTreeSet<_> = alarms
             .iter()

@@ -1,5 +1,7 @@
 //! Renders the region's pages with the gateway's CSS classes. `maud` escapes all text received from gateways.
 
+use std::{cmp::Reverse, collections::BTreeMap};
+
 use maud::{DOCTYPE, Markup, html};
 use region::{Alarm, Bed, MAX_SNAPSHOT_ALARMS, Priority};
 
@@ -122,14 +124,17 @@ fn contact_indicator(clinic: &ClinicStatus) -> Markup {
 
 /// Renders the open alarms. A silent clinic's alarms stay in the list, marked as last known.
 fn alarms(clinics: &[ClinicStatus]) -> Markup {
-    let mut all: Vec<_> = clinics
-        .iter()
-        .flat_map(|clinic| clinic.alarms.iter().enumerate().map(move |(rank, alarm)| (rank, clinic, alarm)))
-        .collect();
-    // Each gateway ranks its own alarms, with cardiac arrests first.
-    all.sort_by_key(|(rank, _, alarm)| {
-        (alarm.priority, alarm.owner.is_some(), *rank, std::cmp::Reverse(alarm.for_ms))
-    });
+    let mut all = Vec::new();
+    for clinic in clinics {
+        // Each gateway ranks its own alarms, with cardiac arrests first, so the clinics take turns within a group.
+        let mut turns = BTreeMap::<_, usize>::new();
+        for alarm in &clinic.alarms {
+            let group = (alarm.priority, alarm.owner.is_some());
+            let turn = *turns.entry(group).and_modify(|turn| *turn += 1).or_default();
+            all.push(((group, turn, Reverse(alarm.for_ms)), clinic, alarm));
+        }
+    }
+    all.sort_by_key(|(place, ..)| *place);
     all.truncate(MAX_LISTED_ALARMS);
     let open = clinics.iter().fold(0_usize, |sum, clinic| sum.saturating_add(clinic.open_alarms));
     let silent = clinics.iter().filter(|clinic| clinic.silent).count();
@@ -231,9 +236,11 @@ mod tests {
         };
         let (mut one, mut other) = (ClinicStatus::default(), ClinicStatus::default());
         one.alarms = vec![alarm("HR 150", 70_000), alarm("SpO2 84", 80_000)];
-        other.alarms = vec![alarm("NO HEARTBEAT", 1_000), alarm("NEWS2 7", 60_000)];
+        let accepted = Alarm { owner: Some("Ann".into()), ..alarm("VF", 90_000) };
+        other.alarms = vec![accepted, alarm("NO HEARTBEAT", 1_000), alarm("NEWS2 7", 60_000)];
         let page = alarms(&[one, other]).into_string();
-        let places = ["HR 150", "NO HEARTBEAT", "SpO2 84", "NEWS2 7"].map(|text| page.find(text).unwrap());
+        let places =
+            ["HR 150", "NO HEARTBEAT", "SpO2 84", "NEWS2 7", "VF"].map(|text| page.find(text).unwrap());
         assert!(places.is_sorted(), "{page}");
     }
 

@@ -96,10 +96,11 @@ pub(crate) fn draw(frame: &mut Frame<'_>, state: &State, palette: Palette, now: 
 }
 
 /// Splits the area between the beds and the panels below. The split depends only on the bed count and screen size, so
-/// events never move a bed. A small terminal has room only for the alarms of discharged patients.
+/// events never move a bed. A small terminal has no panels, except that the alarms of discharged patients take up to a
+/// third of it.
 fn ward_areas(area: Rect, cx: Context<'_>) -> [Rect; 2] {
     let beds = if cx.state.is_small {
-        area.height.saturating_sub(cells(panels::alarms_without_a_bed(area.width.into(), cx).len()))
+        area.height - cells(panels::alarms_without_a_bed(area.width.into(), cx).len()).min(area.height / 3)
     } else {
         cells(cx.state.patients.len()).max(2).saturating_add(1).min(area.height - area.height * 3 / 10)
     };

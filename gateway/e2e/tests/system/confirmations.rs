@@ -51,8 +51,10 @@ fn standby_revocation_and_discharge_name_an_unanswered_alarm() {
     ] {
         ward.cli(&command.split(' ').collect::<Vec<_>>()).assert_exit(0, &["ACTIVE ALARM", "stay latched"]);
     }
+    ward.cli_json(&["patient", "add", "Patient B"]);
+    ward.cli_json(&["observe", "P002", "--bp", "60/30"]);
     let beds = ward.cli(&["patients"]).text();
-    assert!(beds.contains("OPEN ALARMS of discharged patients (see gateway alarms): P001"), "{beds}");
+    assert!(beds.trim_end().ends_with("discharged patients (see gateway alarms): P001"), "{beds}");
 }
 
 #[test]
