@@ -150,6 +150,12 @@ impl DisplayValue {
         if self.why_not.as_deref() == Some(VF) { VF } else { "--" }
     }
 
+    /// A skin temperature among body temperatures, such as `36.9^`; `None` if another marker or none applies.
+    pub fn marked_as_skin(&self) -> Option<String> {
+        let applies = self.is_skin && self.is_plausible && !self.is_beyond;
+        self.value.as_ref().filter(|_| applies).map(|value| format!("{value}^"))
+    }
+
     /// The value with its marker: `72`, `96*` (pulse), `36.6~` (insecure link), `86!` (outside limits), `500?`
     /// (implausible) or `--` (missing).
     pub fn short(&self) -> String {

@@ -90,7 +90,8 @@ pub(super) fn alarms_without_a_bed(width: usize, cx: Context<'_>) -> Vec<Line<'s
             Line::from(Span::styled(text, palette.highlight(alarm.priority)))
         })
         .collect();
-    shorten(&mut lines, MAX_WARNING_LINES, "all: gateway alarms", width);
+    let rest = format!("all {}: gateway alarms", lines.len());
+    shorten(&mut lines, MAX_WARNING_LINES, &rest, width);
     lines
 }
 
@@ -190,16 +191,20 @@ pub(super) fn trend_lines(
         let usual = typical_range(whole)
             .or_else(|| typical_range(points))
             .map(|(low, high)| (format_value(low), format_value(high)));
-        let is_insecure =
-            trend.signs.iter().any(|drawn| drawn.name == sign.quantity() && drawn.origin.is_some());
-        let mark = if is_insecure { "~" } else { "" };
+        let drawn = trend.signs.iter().find(|drawn| drawn.name == sign.quantity());
+        let mark = if drawn.is_some_and(|drawn| drawn.origin.is_some()) { "~" } else { "" };
         let usual = match usual {
             None => "no trend data".into(),
             Some((low, high)) if low == high => format!("{word} {low}{mark}"),
             Some((low, high)) => format!("{word} {low} to {high}{mark}"),
         };
+        // The trend includes thermometer readings, which must not be labelled as skin temperature.
+        let is_mixed = |bed: &Bed<'_>| {
+            drawn.is_some_and(|drawn| !drawn.typed.is_empty())
+                || bed.patient.monitoring.spot.iter().any(|spot| spot.sign == alarms::Sign::Temperature)
+        };
         let bed = cx.state.patient(patient).map(|patient| Bed::new(patient, Duration::ZERO));
-        let label = bed.map_or_else(|| sign.label(), |bed| label(&bed, sign));
+        let label = bed.filter(|bed| !is_mixed(bed)).map_or_else(|| sign.label(), |bed| label(&bed, sign));
         let bars = match height {
             1 => vec![chart::bars(&middles(points), sign, width)],
             height => chart::ranges(points, sign, width, height),

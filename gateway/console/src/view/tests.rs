@@ -584,4 +584,9 @@ fn a_stale_skin_temperature_keeps_its_label() {
     assert_shows(&drawn(&mut ward, (120, 40), START), &["RESP SKIN", "\n  SKIN  "]);
     keys(&mut ward, "\n");
     assert_shows(&drawn(&mut ward, (120, 40), START), &["SKIN °C", "\n  SKIN  "]);
+    // A trend that includes a thermometer's reading is not labelled as skin temperature.
+    let mut mixed = trend();
+    (mixed.signs[0].name, mixed.signs[0].typed) = ("body temperature".into(), vec![(START.wall.0, 39.6)]);
+    ward.trends.take("P001".into(), screen::Span::Hour, Some(mixed), START);
+    assert_shows(&drawn(&mut ward, (120, 40), START), &["SKIN °C", "\n  TEMP "]);
 }

@@ -277,12 +277,7 @@ fn line(
     }
     for sign in columns.signs {
         let number = bed.number(*sign);
-        let short = match &number.value {
-            Some(value) if number.is_skin && number.is_plausible && !number.is_beyond && columns.has_body => {
-                format!("{value}^")
-            }
-            _ => number.short(),
-        };
+        let short = number.marked_as_skin().filter(|_| columns.has_body).unwrap_or_else(|| number.short());
         let calm = if number.is_beyond { palette.warning() } else { Style::new() };
         let style = bed.alarm_of(*sign).map_or(calm, |priority| palette.priority(priority));
         spans.push(Span::styled(format!("{short:>SIGN$}"), style));

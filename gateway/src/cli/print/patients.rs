@@ -43,14 +43,17 @@ pub(in crate::cli) fn patients(patients: &[PatientView], is_wide: bool) -> Strin
         return wide(patients);
     }
 
+    let is_all_skin = has_only_skin_temperature(patients);
     let rows = patients.iter().map(|patient| {
-        let [heart, oxygen, respiration, temperature] = Sign::ALL.map(|sign| bed(patient).cell(sign));
+        let [heart, oxygen, respiration, temperature] = Sign::ALL.map(|sign| {
+            let skin = bed(patient).number(sign).marked_as_skin().filter(|_| !is_all_skin);
+            skin.unwrap_or_else(|| bed(patient).cell(sign))
+        });
         let (id, name, room) = (patient.id.clone(), or_dash(&patient.name), or_dash(&patient.room));
         let age = or_dash(&bed(patient).age().map(Readable));
         [id, name, room, heart, oxygen, respiration, temperature, age, computer(patient).into()]
     });
-    let [heart, oxygen, respiration, temperature] =
-        Sign::ALL.map(|sign| label(sign, has_only_skin_temperature(patients)));
+    let [heart, oxygen, respiration, temperature] = Sign::ALL.map(|sign| label(sign, is_all_skin));
     let head = ["PATIENT", "NAME", "ROOM", heart, oxygen, respiration, temperature, "AGE", "COMPUTER"];
     let below = footnotes(patients);
     let table = if patients.iter().map(bed).any(|bed| bed.has_pressure() || bed.has_mqtt_monitor()) {
@@ -109,7 +112,7 @@ fn footnotes(patients: &[PatientView]) -> String {
     let skin = patients.iter().filter(|patient| bed(patient).number(Sign::Temperature).is_skin);
     let skin: Vec<&str> = skin.map(|patient| patient.id.as_str()).collect();
     if !skin.is_empty() && !has_only_skin_temperature(patients) {
-        lines.push(format!("SKIN, not body: {}", skin.join(", ")));
+        lines.push(format!("^ SKIN, not body: {}", skin.join(", ")));
     }
     if patients.iter().any(|patient| bed(patient).has_mqtt_monitor()) {
         lines.push(super::with_label("ANOM: ", ABOUT_ANOMALY));
@@ -287,7 +290,7 @@ mod tests {
         beds[1].monitoring.spot.push(serde_json::from_str(spot).unwrap());
         let output = patients(&beds, false);
         assert!(
-            ["TEMP", "36.8@", "SKIN, not body: P001"].iter().all(|part| output.contains(part)),
+            ["TEMP", "33.0^", "36.8@", "^ SKIN, not body: P001"].iter().all(|part| output.contains(part)),
             "{output}"
         );
     }

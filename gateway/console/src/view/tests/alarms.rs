@@ -358,6 +358,10 @@ fn discharged_patients_alarm_is_listed_beside_a_more_urgent_one() {
         let parts = ["!!! room 3, Name 3: NO HEARTBEAT", "!!! room 99, Name 99: SpO2 82 < 90"];
         assert_shows(&drawn(&mut ward, size, START), &parts);
     }
+    let last = ward.calls.list.alarms.last().unwrap().clone();
+    ward.calls.list.alarms.extend((100..104).map(|alarm| AlarmView { alarm, ..last.clone() }));
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["all 5: gateway alarms"]);
+    assert_shows(&drawn(&mut ward, (40, 6), START), &["!!! Name 3", "Name 99"]);
 }
 
 #[test]
