@@ -152,7 +152,7 @@ impl DisplayValue {
 
     /// A skin temperature among body temperatures, such as `36.9^`; `None` if another marker or none applies.
     pub fn marked_as_skin(&self) -> Option<String> {
-        let applies = self.is_skin && self.is_plausible && !self.is_beyond;
+        let applies = self.is_skin && self.is_plausible && !self.is_beyond && !self.is_insecure;
         self.value.as_ref().filter(|_| applies).map(|value| format!("{value}^"))
     }
 
@@ -555,6 +555,8 @@ mod tests {
         ]);
         let number = Bed::new(&patient, Duration::ZERO).number(Sign::Temperature);
         assert_eq!((number.value.as_deref(), number.is_skin), (Some("36.0"), true));
+        assert_eq!(number.marked_as_skin().as_deref(), Some("36.0^"));
+        assert_eq!(DisplayValue { is_insecure: true, ..number }.marked_as_skin(), None);
     }
 
     #[test]

@@ -100,7 +100,7 @@ pub(crate) fn draw(frame: &mut Frame<'_>, state: &State, palette: Palette, now: 
 /// third of it.
 fn ward_areas(area: Rect, cx: Context<'_>) -> [Rect; 2] {
     let beds = if cx.state.is_small {
-        area.height - cells(panels::alarms_without_a_bed(area.width.into(), cx).len()).min(area.height / 3)
+        area.height - cells(panels::alarms_without_a_bed(area, cx).len()).min(area.height / 3)
     } else {
         cells(cx.state.patients.len()).max(2).saturating_add(1).min(area.height - area.height * 3 / 10)
     };

@@ -45,7 +45,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) {
     let about =
         cx.state.about.iter().flat_map(|text| Row::after(vec![Span::raw(" ")], text, strong()).lines(width));
     let worries: Vec<Line<'_>> =
-        alarms_without_a_bed(width, cx).into_iter().chain(gateway_warnings(width, cx)).chain(about).collect();
+        alarms_without_a_bed(area, cx).into_iter().chain(gateway_warnings(width, cx)).chain(about).collect();
     let [above, area] = Layout::vertical([Length(cells(worries.len())), Fill(1)]).areas(area);
     frame.render_widget(Paragraph::new(worries), above);
     let [left, right] = if cx.state.is_wide {
@@ -79,8 +79,9 @@ pub(super) fn titled(title: &str, palette: Palette) -> Block<'static> {
 }
 
 /// The unaccepted alarms of discharged patients, who have no row. The banner may be showing another alarm.
-pub(super) fn alarms_without_a_bed(width: usize, cx: Context<'_>) -> Vec<Line<'static>> {
+pub(super) fn alarms_without_a_bed(area: Rect, cx: Context<'_>) -> Vec<Line<'static>> {
     let Context { state, palette, .. } = cx;
+    let width = usize::from(area.width);
     let mut lines: Vec<Line<'_>> = state
         .calls
         .unaccepted()
@@ -91,7 +92,7 @@ pub(super) fn alarms_without_a_bed(width: usize, cx: Context<'_>) -> Vec<Line<'s
         })
         .collect();
     let rest = format!("all {}: gateway alarms", lines.len());
-    shorten(&mut lines, MAX_WARNING_LINES, &rest, width);
+    shorten(&mut lines, MAX_WARNING_LINES.min(area.height.into()), &rest, width);
     lines
 }
 
@@ -201,7 +202,10 @@ pub(super) fn trend_lines(
         // The trend includes thermometer readings, which must not be labelled as skin temperature.
         let is_mixed = |bed: &Bed<'_>| {
             drawn.is_some_and(|drawn| !drawn.typed.is_empty())
-                || bed.patient.monitoring.spot.iter().any(|spot| spot.sign == alarms::Sign::Temperature)
+                || bed.patient.monitoring.spot.iter().any(|spot| {
+                    spot.sign == alarms::Sign::Temperature
+                        && Duration::from_millis(spot.age_ms) <= span.length()
+                })
         };
         let bed = cx.state.patient(patient).map(|patient| Bed::new(patient, Duration::ZERO));
         let label = bed.filter(|bed| !is_mixed(bed)).map_or_else(|| sign.label(), |bed| label(&bed, sign));

@@ -585,6 +585,11 @@ fn a_stale_skin_temperature_keeps_its_label() {
     keys(&mut ward, "\n");
     assert_shows(&drawn(&mut ward, (120, 40), START), &["SKIN °C", "\n  SKIN  "]);
     // A trend that includes a thermometer's reading is not labelled as skin temperature.
+    for (age_ms, label) in [(60_000, "\n  TEMP "), (7_200_000, "\n  SKIN ")] {
+        let spot = serde_json::json!([{ "sign": "temperature", "value": 37, "time": "", "age_ms": age_ms, "beyond": false, "simulated": false }]);
+        ward.patients[0].monitoring.spot = serde_json::from_value(spot).unwrap();
+        assert_shows(&drawn(&mut ward, (120, 40), START), &[label]);
+    }
     let mut mixed = trend();
     (mixed.signs[0].name, mixed.signs[0].typed) = ("body temperature".into(), vec![(START.wall.0, 39.6)]);
     ward.trends.take("P001".into(), screen::Span::Hour, Some(mixed), START);

@@ -361,7 +361,7 @@ fn discharged_patients_alarm_is_listed_beside_a_more_urgent_one() {
     let last = ward.calls.list.alarms.last().unwrap().clone();
     ward.calls.list.alarms.extend((100..104).map(|alarm| AlarmView { alarm, ..last.clone() }));
     assert_shows(&drawn(&mut ward, (80, 24), START), &["all 5: gateway alarms"]);
-    assert_shows(&drawn(&mut ward, (40, 6), START), &["!!! Name 3", "Name 99"]);
+    assert_shows(&drawn(&mut ward, (40, 6), START), &["!!! Name 3", "room 99", "all 5: gateway alarms"]);
 }
 
 #[test]
