@@ -75,6 +75,7 @@ mod tests {
     fn typical_range_is_the_10th_to_90th_percentile() {
         let points: Vec<_> = (0..=20_u8).map(|n| Some((n.into(), n.into()))).chain([None]).collect();
         assert_eq!(typical_range(&points), Some((2.0, 18.0)));
+        assert_eq!(typical_range(&[None, Some((7.0, 7.0))]), Some((7.0, 7.0)));
         assert_eq!(typical_range(&[None, Some((125.0, 190.0))]), Some((125.0, 190.0)));
         assert_eq!(typical_range(&[None]), None);
     }

@@ -100,29 +100,9 @@ pub(super) async fn people(common: &CommonArgs) -> Option<Vec<PersonView>> {
     quick_lookup(common, op::People { all: false }).await
 }
 
-/// Returns a labelled output line with the ids of the patients who satisfy `is`, or an empty string. Used to list
-/// patients without a device, because no alarm points them out.
-pub(super) async fn matching_patients_line(
-    common: &CommonArgs,
-    label: &str,
-    is: fn(&PersonView) -> bool,
-) -> String {
-    // Ignore errors: a gateway of the first release has neither this request nor unpaired patients.
-    let people = common.call(op::People { all: false }).await.unwrap_or_default();
-    ids_line(label, people.iter().filter(|one| is(one)).map(|one| one.id.as_str()).collect())
-}
-
-/// A line that names the patients who have an open alarm but are not admitted; empty if there are none.
-pub(super) async fn discharged_alarms_line(common: &CommonArgs) -> String {
-    let alarms = all_alarms(common).await;
-    let Ok(admitted) = common.call(op::People { all: false }).await else { return String::new() };
-    let ids = alarms.iter().filter_map(|alarm| alarm.patient.as_deref());
-    let ids = ids.filter(|id| admitted.iter().all(|person| person.id != *id));
-    ids_line("OPEN ALARMS of discharged patients (see gateway alarms): ", ids.collect())
-}
-
-fn ids_line(label: &str, ids: BTreeSet<&str>) -> String {
-    let mut ids = Vec::from_iter(ids);
+/// Returns a labelled output line with these patient ids, or an empty string if there are none.
+pub(super) fn patient_ids_line<'a>(label: &str, ids: impl Iterator<Item = &'a String>) -> String {
+    let mut ids = Vec::from_iter(ids.map(String::as_str).collect::<BTreeSet<_>>());
     ids.sort_by_cached_key(|id| gateway_model::bed::natural_sort_key(id));
     if ids.is_empty() {
         String::new()

@@ -2,12 +2,7 @@
 
 use std::{ffi::OsString, path::PathBuf};
 
-use gateway_model::{
-    exit,
-    request::operations as op,
-    text, time,
-    view::{HoursKind, PersonView},
-};
+use gateway_model::{exit, request::operations as op, text, time, view::HoursKind};
 use host::{
     LocalBoxed,
     exit::{Exit, ExitError},
@@ -17,9 +12,7 @@ use super::{
     AccessCommand, CliCommand, CommonArgs, StaffCommand, alarms,
     alert::{AlertOptions, alert},
     appliance,
-    ask::{
-        PatientNames, confirm_if_interactive, device_names, discharged_alarms_line, matching_patients_line,
-    },
+    ask::{PatientNames, all_alarms, confirm_if_interactive, device_names, patient_ids_line},
     backup, channels, invite, journal, limit_preview, line, news2, now,
     pairing::{network, pair},
     patient,
@@ -203,9 +196,15 @@ async fn list_beds(common: &CommonArgs, wide: bool) -> Result<(), ExitError> {
     if common.json {
         return Ok(());
     }
-    let has_nothing = |one: &PersonView| !one.has_computer && one.wearables.is_empty();
-    let unpaired = matching_patients_line(common, "NOT MONITORED, nothing is paired: ", has_nothing).await;
-    (unpaired + &discharged_alarms_line(common).await).strip_prefix('\n').map_or(Ok(()), line)
+    let alarms = all_alarms(common).await;
+    // A gateway of the first release has neither this request nor patients without a row.
+    let Ok(admitted) = common.call(op::People { all: false }).await else { return Ok(()) };
+    let unpaired = admitted.iter().filter(|one| !one.has_computer && one.wearables.is_empty());
+    let alarmed = alarms.iter().filter_map(|alarm| alarm.patient.as_ref());
+    let discharged = alarmed.filter(|id| admitted.iter().all(|one| one.id != **id));
+    let footer = patient_ids_line("NOT MONITORED, nothing is paired: ", unpaired.map(|one| &one.id))
+        + &patient_ids_line("OPEN ALARMS of discharged patients (see gateway alarms): ", discharged);
+    footer.strip_prefix('\n').map_or(Ok(()), line)
 }
 
 async fn show_status(common: &CommonArgs) -> Result<(), ExitError> {

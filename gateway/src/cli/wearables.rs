@@ -27,7 +27,7 @@ use serde::Serialize;
 
 use super::{
     CommonArgs,
-    ask::{device_names, matching_patients_line, require_confirmation},
+    ask::{device_names, patient_ids_line, require_confirmation},
     line, now,
     print::{firmware, interval, or_empty},
 };
@@ -86,8 +86,10 @@ pub(super) async fn list(common: &CommonArgs, is_wide: bool) -> Result<(), ExitE
         status.update = None;
     }
     let text = super::print::wearables(&all, &beds, now(), is_wide);
-    let without =
-        matching_patients_line(common, "without a device: ", |person| person.wearables.is_empty()).await;
+    // Ignore errors: a gateway of the first release has neither this request nor unpaired patients.
+    let people = common.call(op::People { all: false }).await.unwrap_or_default();
+    let without = people.iter().filter(|person| person.wearables.is_empty()).map(|person| &person.id);
+    let without = patient_ids_line("without a device: ", without);
     line(&(text.trim_end().to_owned() + &without))
 }
 

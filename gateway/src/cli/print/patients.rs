@@ -43,17 +43,17 @@ pub(in crate::cli) fn patients(patients: &[PatientView], is_wide: bool) -> Strin
         return wide(patients);
     }
 
-    let is_all_skin = has_only_skin_temperature(patients);
+    let is_skin_only = has_only_skin_temperature(patients);
     let rows = patients.iter().map(|patient| {
         let [heart, oxygen, respiration, temperature] = Sign::ALL.map(|sign| {
-            let skin = bed(patient).number(sign).marked_as_skin().filter(|_| !is_all_skin);
+            let skin = bed(patient).number(sign).marked_as_skin().filter(|_| !is_skin_only);
             skin.unwrap_or_else(|| bed(patient).cell(sign))
         });
         let (id, name, room) = (patient.id.clone(), or_dash(&patient.name), or_dash(&patient.room));
         let age = or_dash(&bed(patient).age().map(Readable));
         [id, name, room, heart, oxygen, respiration, temperature, age, computer(patient).into()]
     });
-    let [heart, oxygen, respiration, temperature] = Sign::ALL.map(|sign| label(sign, is_all_skin));
+    let [heart, oxygen, respiration, temperature] = Sign::ALL.map(|sign| label(sign, is_skin_only));
     let head = ["PATIENT", "NAME", "ROOM", heart, oxygen, respiration, temperature, "AGE", "COMPUTER"];
     let below = footnotes(patients);
     let table = if patients.iter().map(bed).any(|bed| bed.has_pressure() || bed.has_mqtt_monitor()) {
