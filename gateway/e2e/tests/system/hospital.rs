@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::storage::{fill_while, namespace, on_a_small_disk, skipped};
 use crate::support::{
     TestHost, Ward,
-    hospital::{Device, Hospital, now, vitals},
+    hospital::{Device, Hospital, TLS_LISTENER, now, vitals},
 };
 
 fn value<'a>(sample: &'a Value, name: &str) -> &'a Value {
@@ -134,6 +134,26 @@ fn messages_are_stored_once_across_crashes_and_replays() {
         hospital.ward.cli_json(&["keys", "list", device.name()])[0]["dropped"],
         json!({"replay": 1_200})
     );
+}
+
+#[test]
+fn full_broker_queue_keeps_its_oldest_readings_and_monitoring_resumes() {
+    let device = Device::new(1);
+    let Some(mut hospital) = Hospital::open(&[&device], "", &[]) else { return };
+    hospital.broker.start(&format!("{TLS_LISTENER}\nmax_queued_messages 10"));
+    hospital.broker.open();
+    hospital.ward.crash_and_restart();
+    hospital.ward.gateway().wait(&json!({"event": "mqtt", "connected": true}));
+    hospital.ward.take_gateway().kill();
+    hospital.publish((60..90).map(|rate| device.sealed(&vitals(rate))));
+    hospital.ward.start();
+    hospital.ward.wait_for_samples("patient_1", 10);
+    let mut shock = vitals(70);
+    shock.values[2..4].copy_from_slice(&[Some(62.0), Some(35.0)]);
+    hospital.publish([device.sealed(&shock)]);
+    hospital.ward.wait_for_samples("patient_1", 11);
+    assert_eq!(heart_rates(&hospital.ward, "patient_1"), Vec::from_iter((60..=70).map(f64::from)));
+    hospital.ward.gateway().wait(&json!({"condition": "mean_pressure_low", "priority": "high"}));
 }
 
 #[test]

@@ -14,6 +14,9 @@ use serde_json::{Value, json};
 
 use super::{Ward, mosquitto::Mosquitto};
 
+/// The broker's settings for the listener that the gateway and the monitors use.
+pub(crate) const TLS_LISTENER: &str = "allow_anonymous true\ncertfile ca.crt\nkeyfile server.key";
+
 /// An MQTT message's topic and payload.
 pub(crate) type Message = (String, String);
 
@@ -104,7 +107,7 @@ impl Hospital {
         ] {
             fs::write(folder.join(name), text).unwrap();
         }
-        broker.start("allow_anonymous true\ncertfile ca.crt\nkeyfile server.key");
+        broker.start(TLS_LISTENER);
         broker.open();
         let file = folder.join("gateway.toml");
         let ward = start(&["--config", file.to_str().unwrap()])?;
