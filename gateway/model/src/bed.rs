@@ -220,10 +220,11 @@ impl BedLabel {
             Condition::TooHigh(sign) => format!("{} high", sign.label()),
             Condition::Rhythm(Arrhythmia::VentricularFibrillation) if alarm.is_ongoing() => VF.into(),
             Condition::Rhythm(Arrhythmia::VentricularTachycardia) if alarm.is_ongoing() => "VT".into(),
-            Condition::Observed(sign) => {
-                let worst = alarm.earlier_worst().map(|worst| format!(" was {worst}")).unwrap_or_default();
-                format!("{} {}@{worst}", sign.label(), alarm.value.unwrap_or_default())
-            }
+            // The worst value comes first, because a narrow row cuts off the end.
+            Condition::Observed(sign) => match (alarm.earlier_worst(), alarm.value.unwrap_or_default()) {
+                (Some(worst), value) => format!("{} {worst}@ then {value}", sign.label()),
+                (None, value) => format!("{} {value}@", sign.label()),
+            },
             Condition::Score => format!("NEWS2 {}", alarm.value.unwrap_or_default()),
             Condition::Consciousness | Condition::DeviceAlarm => {
                 alarm.course.figures.as_deref().map_or_else(|| alarm.condition.said(), sanitise_line)
@@ -482,7 +483,7 @@ pub fn alarm_warnings(alarms: &[AlarmView], later: Duration) -> Vec<String> {
     let urgent = || alarms.iter().filter(|alarm| alarm.priority > Priority::Low);
     let latch = urgent()
         .any(|alarm| alarm.owner.is_none())
-        .then(|| "Unanswered alarms stay latched until they are accepted.".into());
+        .then(|| "Unanswered clinical alarms stay latched until they are accepted.".into());
     urgent()
         .map(|alarm| format!("ACTIVE ALARM: {}", BedLabel::of(alarm, later).whole()))
         .chain(latch)

@@ -6,7 +6,7 @@ use alarms::Priority;
 use gateway_model::{
     bed::{Bed, BedLabel, Rank, Sign},
     text::priority_mark,
-    view::{NoVitalsReason, PatientView},
+    view::{NoVitalsReason, PatientView, RhythmStatus},
 };
 use host::text::columns;
 use protocol::vitals::KnownQuantity;
@@ -318,7 +318,9 @@ fn line(
         words.splice(..0, notes.drain(..));
     } else if words.is_empty() {
         style = if notes.is_empty() && rhythm.is_none() { palette.faint() } else { style };
-        let at = notes.len();
+        // A result of the analysis matters more than the notes, but the lack of an analysis does not.
+        let is_result = bed.rhythm().is_some_and(|rhythm| rhythm.status != RhythmStatus::NoAnalysis);
+        let at = if is_result { 0 } else { notes.len() };
         words = notes.drain(..).chain(bed.gaps()).collect();
         // The rhythm note goes after "only TEMP", but before other notes about missing readings.
         let at = if bed.has_only_temperature() { words.len() } else { at };

@@ -49,7 +49,8 @@ fn standby_revocation_and_discharge_name_an_unanswered_alarm() {
         "revoke W1",
         "patient discharge P001 --yes",
     ] {
-        ward.cli(&command.split(' ').collect::<Vec<_>>()).assert_exit(0, &["ACTIVE ALARM", "stay latched"]);
+        ward.cli(&command.split(' ').collect::<Vec<_>>())
+            .assert_exit(0, &["ACTIVE ALARM", "clinical alarms stay latched"]);
     }
     ward.cli_json(&["patient", "add", "Patient B"]);
     ward.cli_json(&["observe", "P002", "--bp", "60/30"]);

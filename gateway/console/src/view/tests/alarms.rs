@@ -272,6 +272,14 @@ fn bed_explains_missing_rhythm_analysis() {
 }
 
 #[test]
+fn rhythm_finding_precedes_the_beds_notes() {
+    let mut bed = gateway_model::fixtures::analysed(&[KnownQuantity::RHYTHM.reading(Err(Reason::MOTION))]);
+    bed.monitoring.not_monitored = vec![::alarms::Sign::SpO2];
+    let mut ward = state(snapshot_event(vec![bed], Vec::new()));
+    assert_shows(&drawn(&mut ward, (160, 24), START), &["cannot analyse ECG; SpO2 NOT MONITORED"]);
+}
+
+#[test]
 fn banner_drops_the_asystole_term_during_fibrillation() {
     let mut ward = ward_with_alarms();
     assert_shows(&drawn(&mut ward, (120, 40), START), &["NO HEARTBEAT for 7 min (asystole)"]);
@@ -398,7 +406,7 @@ fn abbreviated_observation_keeps_its_worst_value() {
     );
     (alarm.value, alarm.worst) = (Some(125.0), Some(190.0));
     let words = [gateway_model::bed::BedLabel::of(&alarm, std::time::Duration::ZERO)];
-    assert_eq!([26, 12].map(|width| ward::fitting(&words, width)), ["HR 125@ was 190", "HR 125@ was…"]);
+    assert_eq!([26, 12].map(|width| ward::fitting(&words, width)), ["HR 190@ then 125", "HR 190@ the…"]);
 }
 
 #[test]
