@@ -10,6 +10,8 @@ use super::{EscalationTimes, Finding, Priority, Sign, SignEvaluator, dwell::Time
 
 /// The part of each outage that is not counted as downtime, because any reconnect takes this long.
 const RECONNECT: Duration = Duration::from_secs(2);
+/// How long staff have to remove a sensor after they stop monitoring its sign. Monitoring then resumes.
+const REMOVAL: Duration = Duration::from_secs(600);
 
 /// Which of a patient's signs are expected, and for how long they have been missing.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -29,22 +31,25 @@ pub struct Coverage {
 struct Expected<const SLOWER: u32 = 2> {
     /// Staff marked the sign as no longer monitored.
     is_stopped: bool,
-    /// Whether the sign has been missing since staff stopped monitoring it. If so, its return restarts monitoring.
-    #[serde(skip, default = "yes")]
-    was_missing: bool,
+    /// Whether the sensor's removal is still awaited. Until then, a measurement does not restart monitoring.
+    #[serde(skip)]
+    awaits_removal: bool,
+    /// When that wait began.
+    #[serde(skip)]
+    since: Option<Monotonic>,
     #[serde(skip)]
     missing: Timer<SLOWER>,
 }
 
 impl<const SLOWER: u32> Expected<SLOWER> {
     fn stopped() -> Self {
-        Self { is_stopped: true, ..Self::default() }
+        Self { is_stopped: true, awaits_removal: true, ..Self::default() }
     }
 
-    /// Whether a measurement that was marked as stopped has returned.
-    const fn has_returned(&mut self, is_measured: bool) -> bool {
-        self.was_missing |= !is_measured;
-        self.is_stopped && self.was_missing && is_measured
+    /// Whether a measurement that was marked as stopped has returned, or has never ended.
+    fn has_returned(&mut self, is_measured: bool, now: Monotonic) -> bool {
+        self.awaits_removal &= is_measured && now.since(*self.since.get_or_insert(now)) < REMOVAL;
+        self.is_stopped && !self.awaits_removal && is_measured
     }
 
     fn finding(
@@ -60,10 +65,6 @@ impl<const SLOWER: u32> Expected<SLOWER> {
         (is_missing && !self.is_stopped && lost >= low)
             .then_some(Finding { since: Some(lost), ..Finding::of(priority) })
     }
-}
-
-const fn yes() -> bool {
-    true
 }
 
 impl Coverage {
@@ -93,7 +94,7 @@ impl Coverage {
         let mut has_changed = self
             .analysis
             .as_mut()
-            .map_or_else(|| watch.has_electrodes(), |known| known.has_returned(watch.is_analysed(now)));
+            .map_or_else(|| watch.has_electrodes(), |known| known.has_returned(watch.is_analysed(now), now));
         if has_changed {
             self.analysis = Some(Expected::default());
         }
@@ -101,7 +102,7 @@ impl Coverage {
             let starts = match self.signs.get_mut(&sign) {
                 None => watch.is_continuous(sign) || watch.has_sensor(sign),
                 Some(stopped) if stopped.is_stopped => {
-                    stopped.has_returned(watch.is_measured(sign, now)) && watch.is_continuous(sign)
+                    stopped.has_returned(watch.is_measured(sign, now), now) && watch.is_continuous(sign)
                 }
                 Some(_) => false,
             };
@@ -184,5 +185,13 @@ impl Coverage {
     /// The signs that are marked as no longer monitored.
     pub fn stopped(&self) -> impl Iterator<Item = Sign> {
         self.signs.iter().filter(|(_, expected)| expected.is_stopped).map(|(sign, _)| *sign)
+    }
+
+    /// The signs that a bed shows as not monitored: the stopped ones, and SpO2 if the heart rate is monitored without
+    /// it. An ECG alone does not detect pulseless electrical activity.
+    pub fn not_monitored(&self) -> impl Iterator<Item = Sign> {
+        let has_heart_rate = self.signs.get(&Sign::HeartRate).is_some_and(|expected| !expected.is_stopped);
+        let lacks_oximeter = has_heart_rate && !self.signs.contains_key(&Sign::SpO2);
+        lacks_oximeter.then_some(Sign::SpO2).into_iter().chain(self.stopped())
     }
 }

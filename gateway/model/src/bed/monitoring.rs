@@ -59,9 +59,9 @@ impl Bed<'_> {
         let is_risky = |own: &&OwnLimit| own.risk.is_some_and(|risk| risk != LimitRisk::Off);
         let risky = monitoring.own_limits.iter().filter(is_risky);
         off.chain(risky.map(|own| format!("{} RISKY limits {}", own.sign.label(), own.range)))
-            .chain(monitoring.not_monitored.iter().map(|sign| format!("{} NOT MONITORED", sign.label())))
             .chain(monitoring.adult_limits.then(|| "child with ADULT limits".into()))
             .chain(monitoring.alarm_delay_ms.map(|ms| format!("ALARMS up to {} s LATE", ms / 1_000)))
+            .chain(monitoring.not_monitored.iter().map(|sign| format!("{} NOT MONITORED", sign.label())))
     }
 
     /// The BP column: the current pressure, or else the last spot reading, marked `@` unless it is beyond its limit.

@@ -108,7 +108,7 @@ pub struct MonitoringView {
     /// The limits that were prescribed or are risky.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub own_limits: Vec<OwnLimit>,
-    /// Signs that staff marked as no longer monitored.
+    /// Signs that staff stopped monitoring, and SpO2 if the heart rate is monitored without it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub not_monitored: Vec<Sign>,
     /// The patient is a child, and still has an adult's default limits.

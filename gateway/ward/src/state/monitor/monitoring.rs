@@ -200,7 +200,7 @@ impl Monitor {
                 .filter_map(|sign| Some((sign, limits.rule(sign)?.range)))
                 .collect(),
             own_limits: Sign::ALL.into_iter().filter_map(own).collect(),
-            not_monitored: known.into_iter().flat_map(|known| known.coverage.stopped()).collect(),
+            not_monitored: known.into_iter().flat_map(|known| known.coverage.not_monitored()).collect(),
             adult_limits: (limits.own.is_empty() || self.default_limits.contains(limits))
                 && cx.directory.is_child(patient, now),
             observed_without_score: self.has_chart(patient) && cx.directory.is_child(patient, now),

@@ -39,6 +39,31 @@ async fn unmonitored_sign_is_quiet_until_it_is_measured_again() {
 }
 
 #[tokio::test]
+async fn monitoring_resumes_if_a_stopped_sensor_is_not_removed() {
+    for (stays_on, calls) in [(540, 0), (610, 1)] {
+        let mut scene = Scene::new().await;
+        scene.ward.monitoring().unmonitor(&id("P001"), Sign::SpO2, &by()).await.unwrap();
+        scene.run(stays_on, &normal());
+        scene.run(300, &failing(SPO2, Reason::FINGER_OFF));
+        assert_eq!(scene.calls().len(), calls, "{stays_on} s");
+    }
+}
+
+#[tokio::test]
+async fn heart_rate_without_an_oximeter_marks_spo2_as_not_monitored() {
+    let mut scene = Scene::silent().await;
+    scene.run(1, &cuff(120, 80));
+    assert!(scene.bed().await["not_monitored"].is_null());
+    scene.run(20, &without(SPO2));
+    for _restart in 0..2 {
+        assert_eq!(scene.bed().await["not_monitored"], serde_json::json!(["sp_o2"]));
+        scene.restart().await;
+    }
+    scene.run(20, &normal());
+    assert!(scene.bed().await["not_monitored"].is_null());
+}
+
+#[tokio::test]
 async fn narrower_limits_apply_to_a_recent_spot_reading() {
     for (age, restarts, calls) in [(600, false, 1), (600, true, 1), (5 * 3_600, false, 0)] {
         let mut scene = Scene::silent().await;
