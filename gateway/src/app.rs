@@ -34,7 +34,7 @@ use gateway_model::{
 use gateway_portal::Portal;
 use gateway_replication::backup::Backup;
 use gateway_store::{
-    Store, keyfile,
+    OwnedStore, Store, keyfile,
     unrecorded::{UnsavedWrites, UnsavedWritesFile},
 };
 use gateway_ward::{Ward, pending::Pending};
@@ -73,10 +73,11 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Debug)]
 pub struct Gateway {
     ward: Arc<Ward>,
-    store: Store,
     facts: GatewayInfo,
     backup: Arc<Backup>,
     tasks: JoinSet<()>,
+    // Dropped after the tasks that use it, and before the data directory's lock.
+    store: OwnedStore,
     /// The name of the first essential task that ended, if any.
     dead: watch::Sender<Option<&'static str>>,
     closing: watch::Sender<bool>,
@@ -387,7 +388,7 @@ impl Gateway {
             if let Err(error) = self.note.write(&left).and(saved) {
                 tracing::error!(%error, "cannot save the list of pending writes");
             }
-            self.store.close().await;
+            self.store.clone().close().await;
             // Without this line, the future would not capture the lock, which would be released before the shutdown.
             drop(self.data_dir);
         })
@@ -543,7 +544,7 @@ async fn bind(address: SocketAddr) -> anyhow::Result<(TcpListener, SocketAddr)> 
 }
 
 /// Locks the data directory and opens its database. Also returns how the key is protected.
-async fn open_store(config: &Config) -> anyhow::Result<(DataDir, Store, &'static str)> {
+async fn open_store(config: &Config) -> anyhow::Result<(DataDir, OwnedStore, &'static str)> {
     let data_dir = DataDir::open(&config.data_dir).map_err(ExitError::from)?;
     refuse_long_path(data_dir.path())?;
     let key = keyfile::unlock(&data_dir, config.secret.as_ref())?;
@@ -557,33 +558,8 @@ async fn open_store(config: &Config) -> anyhow::Result<(DataDir, Store, &'static
 
     let opened = tokio::task::spawn_blocking(move || Store::open(&path, &secret, &doctor)).await?;
     let store = opened.map_err(|error| exit::configuration(format!("{error}{}", advice(data_dir.path()))))?;
-    Ok((data_dir, store.keeping(config.keep), protection))
+    Ok((data_dir, OwnedStore(store.keeping(config.keep)), protection))
 }
 
 #[cfg(test)]
-mod tests {
-    use host::exit::Exit;
-
-    use super::*;
-
-    #[tokio::test(flavor = "multi_thread")]
-    async fn gateway_fails_and_names_a_task_that_ends_or_panics() {
-        let parent = tempfile::tempdir().unwrap();
-        let mut config = Config::new("D001".parse().unwrap(), parent.path().join("gateway-D001"));
-        config.listen.set_port(0);
-        config.wearable_listen.set_port(0);
-        let parts: [(_, Boxed<'static, ()>); 2] = [
-            ("a task that ends", Box::pin(async {})),
-            ("a task that panics", Box::pin(async { panic!("deliberate test panic") })),
-        ];
-        for (name, part) in parts {
-            let mut gateway = Gateway::start(&config, Clock::start()).await.unwrap();
-            let failed = gateway.failed();
-            gateway.spawn_essential(name, part);
-            let stop = failed.await;
-            assert_eq!(ExitError::exit_of(&stop), Exit::Failed);
-            assert!(stop.to_string().starts_with(&format!("{name} stopped unexpectedly")), "{stop}");
-            gateway.stop().await;
-        }
-    }
-}
+mod tests;

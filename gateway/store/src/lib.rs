@@ -82,6 +82,7 @@ pub mod messages;
 pub mod mirror;
 pub mod observations;
 pub mod offers;
+mod owner;
 pub mod partners;
 mod patient_identity;
 mod patients;
@@ -133,6 +134,7 @@ pub use self::{
     check::Integrity,
     cipher::{has_damaged_page, key_opens, rekey},
     error::StoreError,
+    owner::OwnedStore,
     transaction::{ReadTx, WriteTx},
 };
 
