@@ -69,7 +69,7 @@ const NOTE_INTERVAL: Duration = Duration::from_millis(100);
 /// Timeout for each shutdown step: closing sessions, and flushing pending writes.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A running gateway. Dropping it stops it abruptly, like a crash.
+/// A running gateway. Dropping it closes its database, but does not end its sessions gracefully.
 #[derive(Debug)]
 pub struct Gateway {
     ward: Arc<Ward>,
