@@ -31,25 +31,22 @@ pub struct Coverage {
 struct Expected<const SLOWER: u32 = 2> {
     /// Staff marked the sign as no longer monitored.
     is_stopped: bool,
-    /// Whether the sensor's removal is still awaited. Until then, a measurement does not restart monitoring.
+    /// When staff did so, while the sensor's removal is awaited. A measurement does not restart monitoring meanwhile.
     #[serde(skip)]
-    awaits_removal: bool,
-    /// When that wait began.
-    #[serde(skip)]
-    since: Option<Monotonic>,
+    awaits_removal: Option<Monotonic>,
     #[serde(skip)]
     missing: Timer<SLOWER>,
 }
 
 impl<const SLOWER: u32> Expected<SLOWER> {
-    fn stopped() -> Self {
-        Self { is_stopped: true, awaits_removal: true, ..Self::default() }
+    fn stopped(now: Monotonic) -> Self {
+        Self { is_stopped: true, awaits_removal: Some(now), ..Self::default() }
     }
 
     /// Whether a measurement that was marked as stopped has returned, or has never ended.
     fn has_returned(&mut self, is_measured: bool, now: Monotonic) -> bool {
-        self.awaits_removal &= is_measured && now.since(*self.since.get_or_insert(now)) < REMOVAL;
-        self.is_stopped && !self.awaits_removal && is_measured
+        self.awaits_removal.take_if(|since| !is_measured || now.since(*since) >= REMOVAL);
+        self.is_stopped && self.awaits_removal.is_none() && is_measured
     }
 
     fn finding(
@@ -158,10 +155,10 @@ impl Coverage {
 
     /// Marks a sign as no longer monitored, until a device measures it again. Stopping the heart rate also stops
     /// expecting rhythm analysis.
-    pub fn stop(&mut self, sign: Sign) {
-        self.signs.insert(sign, Expected::stopped());
+    pub fn stop(&mut self, sign: Sign, now: Monotonic) {
+        self.signs.insert(sign, Expected::stopped(now));
         if sign == Sign::HeartRate {
-            self.analysis = Some(Expected::stopped());
+            self.analysis = Some(Expected::stopped(now));
         }
     }
 

@@ -281,7 +281,7 @@ impl Monitor {
         let spot_devices: Vec<_> =
             worn.filter(|device| cx.devices.capabilities(*device).may_send_spots).collect();
         let Monitoring { coverage, spots, .. } = self.change_monitoring(patient);
-        coverage.stop(sign);
+        coverage.stop(sign, now.mono);
         if !coverage.expects_any() {
             spots.mark_as_spot(|device| spot_devices.contains(device));
         }
