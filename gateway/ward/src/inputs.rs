@@ -118,6 +118,11 @@ impl Feed {
         self.sample(Seq(self.next.fetch_add(1, Ordering::Relaxed)), report)
     }
 
+    /// Skips the sequence numbers of lost reports. Storing the next sample then records a gap.
+    pub fn skip(&self, count: u64) {
+        self.next.fetch_add(count, Ordering::Relaxed);
+    }
+
     fn sample(&self, seq: Seq, report: Report) -> Sample {
         report.into_sample(seq, self.boot, self.seat.ward.now().mono)
     }

@@ -38,7 +38,13 @@ impl Window {
     /// Whether any message has been accepted under this window's key.
     #[must_use]
     pub fn is_used(&self) -> bool {
-        self.0.back().is_some_and(|last| *last != Self::BEGINNING)
+        self.latest().is_some()
+    }
+
+    /// The newest timestamp of an accepted message.
+    #[must_use]
+    pub fn latest(&self) -> Option<UnixMillis> {
+        self.0.back().filter(|last| **last != Self::BEGINNING).map(|(time, _)| *time)
     }
 
     /// Whether the message is certainly not a replay.

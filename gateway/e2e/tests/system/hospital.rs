@@ -137,7 +137,7 @@ fn messages_are_stored_once_across_crashes_and_replays() {
 }
 
 #[test]
-fn full_broker_queue_keeps_its_oldest_readings_and_monitoring_resumes() {
+fn full_broker_queue_keeps_its_oldest_readings_and_reports_the_gap() {
     let device = Device::new(1);
     let Some(mut hospital) = Hospital::open(&[&device], "", &[]) else { return };
     hospital.broker.start(&format!("{TLS_LISTENER}\nmax_queued_messages 10"));
@@ -145,7 +145,9 @@ fn full_broker_queue_keeps_its_oldest_readings_and_monitoring_resumes() {
     hospital.ward.crash_and_restart();
     hospital.ward.gateway().wait(&json!({"event": "mqtt", "connected": true}));
     hospital.ward.take_gateway().kill();
-    hospital.publish((60..90).map(|rate| device.sealed(&vitals(rate))));
+    let start = now().0 - 100_000;
+    let queued = |rate| Vitals { time: Some(UnixMillis(start + u64::from(rate) * 1_000)), ..vitals(rate) };
+    hospital.publish((60..90).map(|rate| device.sealed(&queued(rate))));
     hospital.ward.start();
     hospital.ward.wait_for_samples("patient_1", 10);
     let mut shock = vitals(70);
@@ -154,6 +156,7 @@ fn full_broker_queue_keeps_its_oldest_readings_and_monitoring_resumes() {
     hospital.ward.wait_for_samples("patient_1", 11);
     assert_eq!(heart_rates(&hospital.ward, "patient_1"), Vec::from_iter((60..=70).map(f64::from)));
     hospital.ward.gateway().wait(&json!({"condition": "mean_pressure_low", "priority": "high"}));
+    hospital.ward.gateway().wait(&json!({"condition": "gap", "patient": "patient_1"}));
 }
 
 #[test]

@@ -5,6 +5,7 @@ use ::hospital::{
     envelope::{Content, Sealed},
 };
 use futures_util::FutureExt;
+use host::entropy::random_bytes;
 use protocol::cadence::Cadence;
 
 use super::*;
@@ -15,7 +16,7 @@ fn source() -> Source {
 }
 
 async fn send(ward: &Arc<Ward>, bed: &Bed, key: &Key, vitals: &Vitals) {
-    let (content, arrived) = (Content::Sealed(Sealed::new(vitals, key, [1; 16])), ward.now().wall);
+    let (content, arrived) = (Content::Sealed(Sealed::new(vitals, key, random_bytes())), ward.now().wall);
     let (topic, payload) = (bed.topic(), Envelope { content, sent: None }.write(bed, Duration::ZERO));
     let message = Message { topic: topic.as_bytes(), payload: payload.as_bytes(), is_repeat: false, arrived };
     ward.mqtt().ingest_messages(&[message], &source()).await.unwrap();
@@ -46,6 +47,33 @@ async fn silence_after_one_reading_raises_no_data_except_for_cuffs_and_spot_devi
         let is_raised =
             ward.monitoring().alarms().iter().any(|alarm| alarm.condition == ::alarms::Condition::NoData);
         assert_eq!(is_raised, is_monitor, "{name}");
+    }
+}
+
+#[tokio::test]
+async fn readings_lost_at_the_broker_are_reported_as_a_gap() {
+    // Each reading is (seconds since the previous arrival, age in seconds).
+    for (name, readings, is_gap) in [
+        ("overflow", [(600, 600), (0, 599), (0, 0)], true),
+        ("complete", [(12, 12), (0, 6), (0, 0)], false),
+        ("paused", [(1, 0), (600, 0), (1, 0)], false),
+        ("spot", [(600, 600), (0, 599), (0, 0)], false),
+    ] {
+        for clock_error in [0, 100] {
+            let (clinic, bed) = (fixtures::Clinic::new().await, Bed::new("h", "w", name).unwrap());
+            let (ward, names) = (&clinic.ward, [bed.device.to_string()]);
+            let keys = ward.mqtt().change_keys(&names, KeyChange::Provision, &fixtures::by()).await.unwrap();
+            for (wait, age) in [(0, 0), (1, 0)].into_iter().chain(readings) {
+                clinic.wait_without_disk(wait);
+                let time = Some(UnixMillis(ward.now().wall.0 + clock_error * 1_000 - age * 1_000));
+                let vitals = Vitals { values: [Some(70.0); 11], time, ..Vitals::default() };
+                send(ward, &bed, &keys[&bed.device].key, &vitals).await;
+            }
+            ward.monitoring().check_all();
+            let is_raised =
+                ward.monitoring().alarms().iter().any(|alarm| alarm.condition == ::alarms::Condition::Gap);
+            assert_eq!(is_raised, is_gap, "{name}, {clock_error}");
+        }
     }
 }
 
