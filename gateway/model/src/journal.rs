@@ -386,7 +386,7 @@ pub enum JournalEvent {
         /// Who ended the sessions.
         by: Actor,
     },
-    /// A device's sequence numbers skipped, so samples were lost before they reached the gateway.
+    /// A device's sequence numbers or timestamps skipped, so samples were lost before they reached the gateway.
     Gap {
         /// The patient's id.
         patient: PatientId,

@@ -148,7 +148,11 @@ impl Ward {
             with_them(ledger)?;
             let mut patients = BTreeSet::new();
             let append = |batch: &VitalsBatch| {
-                let appended = ledger.append_queued_vitals(device, batch, switched_on, now.wall, &arrival)?;
+                let mut appended =
+                    ledger.append_queued_vitals(device, batch, switched_on, now.wall, &arrival)?;
+                let period = |first| lock(&state).devices.lost_periods.get(&(device, first)).copied();
+                let periods = appended.gaps.iter().filter_map(|&(first, _)| Some((first, period(first)?)));
+                appended.gap_times.extend(periods);
                 let remarks = if appended.is_new { remarks(device, &appended) } else { Vec::new() };
                 ledger.append_events(&remarks, now.wall)?;
                 patients.extend(evaluate_assigned(&state, device, batch, &appended, clock));
@@ -207,8 +211,10 @@ impl Ward {
             if let Some(mistake) = mistake(&remark) {
                 self.remark(device, mistake, now);
             }
-            if let JournalEvent::Gap { patient, .. } = &remark {
-                self.state().monitor.record_gap(patient, now.mono);
+            if let JournalEvent::Gap { patient, first, .. } = &remark {
+                let mut state = self.state();
+                state.devices.lost_periods.remove(&(device, Seq(*first)));
+                state.monitor.record_gap(patient, now.mono);
             }
             self.publish(remark);
         }

@@ -38,13 +38,13 @@ impl Window {
     /// Whether any message has been accepted under this window's key.
     #[must_use]
     pub fn is_used(&self) -> bool {
-        self.latest().is_some()
+        self.0.back().is_some_and(|last| *last != Self::BEGINNING)
     }
 
-    /// The newest timestamp of an accepted message.
+    /// The timestamp of the accepted message that precedes this one.
     #[must_use]
-    pub fn latest(&self) -> Option<UnixMillis> {
-        self.0.back().filter(|last| **last != Self::BEGINNING).map(|(time, _)| *time)
+    pub fn previous(&self, mark: &Mark) -> Option<UnixMillis> {
+        self.0.iter().rfind(|known| *known < mark && **known != Self::BEGINNING).map(|(time, _)| *time)
     }
 
     /// Whether the message is certainly not a replay.

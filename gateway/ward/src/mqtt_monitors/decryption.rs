@@ -11,7 +11,7 @@ use hospital::{
 };
 use protocol::time::UnixMillis;
 
-use super::{Message, MqttMonitors, Source, keys::MAX_GRACE};
+use super::{Message, MqttMonitors, keys::MAX_GRACE};
 
 /// A validated reading from a known MQTT monitor.
 #[derive(Debug)]
@@ -59,13 +59,6 @@ impl ValidatedReading {
     /// The milliseconds from the reading's timestamp to its arrival, which include the error of the device's clock.
     pub(super) fn transit_ms(&self) -> Option<i64> {
         self.arrived.0.checked_signed_diff(self.vitals.time.or(self.sent)?.0)
-    }
-
-    /// Whether the reading is from a device that measures continuously.
-    pub(super) fn is_continuous(&self, source: &Source) -> bool {
-        // A cuff's pulse looks like an ECG's heart rate, so only the setting can exempt it.
-        let [heart_rate, spo2, ..] = self.vitals.values;
-        heart_rate.or(spo2).is_some() && !source.spot_devices.contains(&self.bed.device)
     }
 
     /// Whether the reading is encrypted and timestamped, and so cannot have been forged or replayed in transit.

@@ -12,7 +12,7 @@ use protocol::{
     id::{ClientId, DeviceId, WearableName},
     reading::Method,
     time::UnixMillis,
-    vitals::Sample,
+    vitals::{KnownQuantity, Sample},
 };
 use tokio::{task::yield_now, time::sleep};
 
@@ -40,16 +40,15 @@ struct Unsaved {
 type ByDevice = BTreeMap<(DeviceId, WearableName), Unsaved>;
 
 impl MqttMonitors {
-    /// Estimates how many readings were lost before this one, for example from a full broker queue. A silence that
-    /// the gateway observed does not count, because it raises a no-data alarm.
-    fn lost_before(&self, opened: &ValidatedReading, source: &Source) -> Option<u64> {
-        let (key, (time, _)) = opened.mark.filter(|_| opened.is_continuous(source))?;
-        let assigned = self.sessions.get(&opened.bed.device)?.feed.assigned();
-        let interval = time.since(self.windows.get(&key)?.latest().filter(|latest| *latest >= assigned)?);
+    /// The time since the previous reading, if readings were lost in between, for example from a full broker queue. A
+    /// silence that the gateway observed does not count, because it raises a no-data alarm.
+    fn loss_before(&self, opened: &ValidatedReading) -> Option<Duration> {
+        let (key, mark) = opened.mark.filter(|_| opened.is_protected())?;
+        let session = self.sessions.get(&opened.bed.device)?;
+        let previous = self.windows.get(&key)?.previous(&mark).filter(|at| *at >= session.feed.assigned())?;
         let last_heard = self.devices.get(&opened.bed.device)?.heard.last.as_ref();
         let silence = last_heard.map_or(Duration::ZERO, |(_, at)| opened.arrived.since(*at));
-        let steps = u64::try_from(interval.as_millis()).ok()?.checked_div(source.cadence.sample_ms.into())?;
-        steps.checked_sub(1).filter(|_| interval > silence + source.cadence.age_limit())
+        Some(mark.0.since(previous)).filter(|length| *length > silence + session.limit)
     }
 }
 
@@ -236,11 +235,11 @@ impl MqttService<'_> {
         unsaved: &mut ByDevice,
     ) -> Result<(), Refusal> {
         let began = self.ward.clock.elapsed();
-        let lost = hospital.lost_before(opened, source).unwrap_or(0);
+        let loss = hospital.loss_before(opened);
         let (device, session) = self.session_for(hospital, opened)?;
-        session.feed.skip(lost);
         let score = score::of(&opened.vitals.values);
         let report = self.report(device, session, opened, source, score);
+        loss.into_iter().for_each(|length| session.feed.report_loss(length, report.taken, source.cadence));
         session.is_late = opened.age() > session.limit;
         let sample = session.feed.submit(report);
         let heard = &mut device.heard;
@@ -292,7 +291,10 @@ impl MqttService<'_> {
         session.is_undated = opened.dated().is_none();
         let method = if opened.is_protected() { Method::MONITOR } else { Method::INSECURE_LINK };
         let quantities = opened.vitals.quantities(method, score);
-        if opened.is_continuous(source) {
+        let has = |known: &KnownQuantity| quantities.iter().any(|one| one.code == known.code);
+        // A cuff's pulse looks like an ECG's heart rate, so only the setting can exempt it.
+        let is_monitor = has(&KnownQuantity::SPO2) || has(&KnownQuantity::HEART_RATE);
+        if is_monitor && !source.spot_devices.contains(&opened.bed.device) {
             session.feed.expect_continuous();
         }
         Report {

@@ -5,6 +5,7 @@ use ::hospital::{
     envelope::{Content, Sealed},
 };
 use futures_util::FutureExt;
+use gateway_model::event::rfc3339;
 use host::entropy::random_bytes;
 use protocol::cadence::Cadence;
 
@@ -53,26 +54,35 @@ async fn silence_after_one_reading_raises_no_data_except_for_cuffs_and_spot_devi
 #[tokio::test]
 async fn readings_lost_at_the_broker_are_reported_as_a_gap() {
     // Each reading is (seconds since the previous arrival, age in seconds).
+    let overflow = [(600, 600), (0, 599), (0, 0)];
     for (name, readings, is_gap) in [
-        ("overflow", [(600, 600), (0, 599), (0, 0)], true),
-        ("complete", [(12, 12), (0, 6), (0, 0)], false),
-        ("paused", [(1, 0), (600, 0), (1, 0)], false),
-        ("spot", [(600, 600), (0, 599), (0, 0)], false),
+        ("overflow", &overflow[..], true),
+        ("cuff_next", &overflow, true),
+        ("once_ahead", &[(0, -9_000), (600, 600), (0, 599), (0, 0)], true),
+        ("complete", &[(12, 12), (0, 6), (0, 0)], false),
+        ("paused", &[(1, 0), (600, 0), (1, 0)], false),
+        ("spot", &[(7_200, 3_600), (0, 0)], false),
     ] {
         for clock_error in [0, 100] {
             let (clinic, bed) = (fixtures::Clinic::new().await, Bed::new("h", "w", name).unwrap());
             let (ward, names) = (&clinic.ward, [bed.device.to_string()]);
             let keys = ward.mqtt().change_keys(&names, KeyChange::Provision, &fixtures::by()).await.unwrap();
-            for (wait, age) in [(0, 0), (1, 0)].into_iter().chain(readings) {
+            for (at, &(wait, age)) in [(0, 0), (1, 0)].iter().chain(readings).enumerate() {
                 clinic.wait_without_disk(wait);
-                let time = Some(UnixMillis(ward.now().wall.0 + clock_error * 1_000 - age * 1_000));
-                let vitals = Vitals { values: [Some(70.0); 11], time, ..Vitals::default() };
+                let time = UnixMillis(ward.now().wall.0.saturating_add_signed((clock_error - age) * 1_000));
+                let mut vitals = Vitals { time: Some(time), ..Vitals::default() };
+                let signs = if name == "cuff_next" && at == 4 { 2..4 } else { 0..2 };
+                vitals.values[signs].fill(Some(95.0));
                 send(ward, &bed, &keys[&bed.device].key, &vitals).await;
             }
             ward.monitoring().check_all();
             let is_raised =
                 ward.monitoring().alarms().iter().any(|alarm| alarm.condition == ::alarms::Condition::Gap);
             assert_eq!(is_raised, is_gap, "{name}, {clock_error}");
+            let gaps = journal_messages(ward, |event| matches!(event, JournalEvent::Gap { .. })).await;
+            let [from, to] = [599_000, 0].map(|ago| rfc3339(UnixMillis(ward.now().wall.0 - ago)));
+            let has_period = gaps.last().is_some_and(|gap| gap.ends_with(&format!("{from} and {to}")));
+            assert_eq!(has_period, is_gap, "{name}, {clock_error}: {gaps:?}");
         }
     }
 }

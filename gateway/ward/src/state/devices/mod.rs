@@ -17,7 +17,7 @@ use std::{
 use gateway_store::clients::EnrolledClient;
 use protocol::{
     cadence::Cadence,
-    id::{ClientId, DeviceId, PatientId},
+    id::{ClientId, DeviceId, PatientId, Seq},
     time::{Monotonic, Now, UnixMillis},
     vitals::Sample,
 };
@@ -67,6 +67,9 @@ pub(crate) struct Devices {
     recordings: Recordings,
     /// The names of the sources that may be measuring another person than their patient.
     pub(crate) doubted: BTreeMap<DeviceId, String>,
+    /// The periods of gaps that are not stored yet, by their first sequence number. The store cannot compute them for a
+    /// source that has no uptime counter.
+    pub(crate) lost_periods: BTreeMap<(DeviceId, Seq), [UnixMillis; 2]>,
 }
 
 impl Devices {

@@ -224,11 +224,15 @@ impl Monitor {
     }
 
     pub(crate) fn expect_continuous(&mut self, patient: &PatientId, device: DeviceId) {
-        if self.monitoring.get(patient).is_none_or(|known| !known.spots.devices.contains(&(device, false))) {
+        if !self.is_continuous(patient, device) {
             let devices = &mut self.change_monitoring(patient).spots.devices;
             devices.retain(|(known, _)| *known != device);
             devices.push((device, false));
         }
+    }
+
+    pub(crate) fn is_continuous(&self, patient: &PatientId, device: DeviceId) -> bool {
+        self.monitoring.get(patient).is_some_and(|known| known.spots.devices.contains(&(device, false)))
     }
 
     /// A device's recent spot reading and its value, unless staff have typed a newer one.
