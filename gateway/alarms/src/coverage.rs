@@ -173,12 +173,6 @@ impl Coverage {
         self.analysis.is_some_and(|expected| !expected.is_stopped)
     }
 
-    /// Whether staff have stopped rhythm analysis, and no device has resumed it.
-    #[must_use]
-    pub fn is_analysis_stopped(&self) -> bool {
-        self.analysis.is_some_and(|expected| expected.is_stopped)
-    }
-
     /// Whether any sign is still expected.
     #[must_use]
     pub fn expects_any(&self) -> bool {

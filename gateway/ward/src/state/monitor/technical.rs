@@ -243,17 +243,13 @@ impl Monitor {
         let monitoring = self.monitoring.get(patient);
         let is_expected =
             |sign| monitoring.is_none_or(|known| known.coverage.stopped().all(|stopped| stopped != sign));
-        // An oximeter's pulse resumes the heart rate, but not the ECG of a device that analyses rhythms.
-        let is_ecg_stopped =
-            current(KnownQuantity::RHYTHM).zip(ecg).is_some_and(|(rhythm, ecg)| rhythm.1 == ecg.1)
-                && monitoring.is_some_and(|known| known.coverage.is_analysis_stopped());
         // After a restart, sensor alarms stay open until the device reconnects or becomes overdue.
         if is_known {
             found.extend([
                 (Condition::LooseElectrode, loose),
                 (
                     Condition::ElectrodeOff,
-                    sensor(ecg, Reason::LEAD_OFF).filter(|_| is_expected(Sign::HeartRate) && !is_ecg_stopped),
+                    sensor(ecg, Reason::LEAD_OFF).filter(|_| is_expected(Sign::HeartRate)),
                 ),
                 (
                     Condition::FingerOff,

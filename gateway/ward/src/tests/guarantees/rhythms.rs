@@ -232,22 +232,6 @@ async fn unreadable_ecg_escalates_despite_a_good_pulse_until_it_is_unmonitored()
     }
 }
 
-#[tokio::test]
-async fn unmonitored_ecg_stays_quiet_after_the_pulse_resumes_heart_rate_monitoring() {
-    let mut scene = monitored().await;
-    scene.ward.monitoring().unmonitor(&id("P001"), ::alarms::Sign::HeartRate, &by()).await.unwrap();
-    let is_lead_off =
-        |scene: &Scene| scene.alarms().iter().any(|alarm| alarm["condition"] == "electrode_off");
-    for _ in 0..2 {
-        scene.run(620, &unreadable(Reason::LEAD_OFF));
-        assert!(!is_lead_off(&scene));
-        scene.restart().await;
-    }
-    scene.run(5, &sinus());
-    scene.run(20, &unreadable(Reason::LEAD_OFF));
-    assert!(is_lead_off(&scene));
-}
-
 /// A sample with a noisy ECG and the oximeter off, giving `reason` in place of a rhythm.
 fn noise(reason: Reason) -> Vec<Quantity> {
     vec![
