@@ -48,7 +48,7 @@ impl MqttMonitors {
         let previous = self.windows.get(&key)?.previous(&mark).filter(|at| *at >= session.feed.assigned())?;
         let last_heard = self.devices.get(&opened.bed.device)?.heard.last.as_ref();
         let silence = last_heard.map_or(Duration::ZERO, |(_, at)| opened.arrived.since(*at));
-        Some(mark.0.since(previous)).filter(|length| *length > silence + session.limit)
+        Some(opened.taken().since(previous)).filter(|length| *length > silence + session.limit)
     }
 }
 

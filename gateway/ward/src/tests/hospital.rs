@@ -80,8 +80,9 @@ async fn readings_lost_at_the_broker_are_reported_as_a_gap() {
                 ward.monitoring().alarms().iter().any(|alarm| alarm.condition == ::alarms::Condition::Gap);
             assert_eq!(is_raised, is_gap, "{name}, {clock_error}");
             let gaps = journal_messages(ward, |event| matches!(event, JournalEvent::Gap { .. })).await;
-            let [from, to] = [599_000, 0].map(|ago| rfc3339(UnixMillis(ward.now().wall.0 - ago)));
-            let has_period = gaps.last().is_some_and(|gap| gap.ends_with(&format!("{from} and {to}")));
+            let before_now = |seconds: i64| UnixMillis(ward.now().wall.0 - seconds.unsigned_abs() * 1_000);
+            let [from, to] = [599 - clock_error, 0].map(before_now).map(rfc3339);
+            let has_period = matches!(&gaps[..], [gap] if gap.ends_with(&format!("{from} and {to}")));
             assert_eq!(has_period, is_gap, "{name}, {clock_error}: {gaps:?}");
         }
     }
