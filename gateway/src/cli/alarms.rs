@@ -281,12 +281,12 @@ pub(super) async fn alarm(command: AlarmCommand) -> Result<(), ExitError> {
         }
         AlarmCommand::Other(words) => {
             let text = words.first().map(String::as_str).unwrap_or_default();
-            Err(exit::usage(match text.parse::<u64>() {
-                Ok(alarm) => {
+            Err(exit::usage(match words.iter().find_map(|word| word.parse::<u64>().ok()) {
+                Some(alarm) => {
                     format!("a subcommand is required: gateway alarm accept | reject | show {alarm}")
                 }
-                Err(_) if text == "list" => "to list alarms, run: gateway alarms".into(),
-                Err(_) => format!(
+                None if text == "list" => "to list alarms, run: gateway alarms".into(),
+                None => format!(
                     "usage: gateway alarm accept | reject | show N; gateway alarms lists the alarms. Did you mean to send {text:?} to patients? Run: gateway alert {text:?}"
                 ),
             }))
