@@ -119,15 +119,18 @@ impl Feed {
     }
 
     /// Records a gap before the next report, which was taken at `until`, if the source measures continuously.
-    pub(crate) fn report_loss(&self, length: Duration, until: UnixMillis, cadence: Cadence) {
+    /// Returns whether it recorded one.
+    pub(crate) fn report_loss(&self, length: Duration, until: UnixMillis, cadence: Cadence) -> bool {
         let mut state = self.seat.ward.state();
-        if state.monitor.is_continuous(self.patient(), self.device) {
+        let is_continuous = state.monitor.is_continuous(self.patient(), self.device);
+        if is_continuous {
             let length = u64::try_from(length.as_millis()).unwrap_or_default();
             let count = (length / u64::from(cadence.sample_ms.max(1))).saturating_sub(1);
             let first = Seq(self.next.fetch_add(count, Ordering::Relaxed));
             let period = [UnixMillis(until.0.saturating_sub(length)), until];
             state.devices.lost_periods.insert((self.device, first), period);
         }
+        is_continuous
     }
 
     fn sample(&self, seq: Seq, report: Report) -> Sample {

@@ -157,6 +157,7 @@ fn full_broker_queue_keeps_its_oldest_readings_and_reports_the_gap() {
     assert_eq!(heart_rates(&hospital.ward, "patient_1"), Vec::from_iter((60..=70).map(f64::from)));
     hospital.ward.gateway().wait(&json!({"condition": "mean_pressure_low", "priority": "high"}));
     hospital.ward.gateway().wait(&json!({"condition": "gap", "patient": "patient_1"}));
+    assert_eq!(hospital.ward.cli_json(&["status"])["hospital"]["gaps"], 1);
 }
 
 #[test]

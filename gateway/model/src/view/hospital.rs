@@ -30,6 +30,9 @@ pub struct HospitalStatus {
     pub without_bed: Vec<WearableName>,
     /// Messages dropped since start-up, by reason.
     pub dropped: Vec<DroppedView>,
+    /// The number of gaps found since start-up, in which a monitor's readings never reached the gateway.
+    #[serde(default)]
+    pub gaps: u64,
 }
 
 /// Messages that were dropped for one reason.
@@ -52,7 +55,11 @@ impl HospitalStatus {
     pub fn said(&self) -> String {
         let dropped = pluralise(self.dropped.iter().map(|dropped| dropped.count).sum::<u64>(), "message");
         let devices = pluralise(self.keys, "device");
-        format!("{} of {devices} sending, {dropped} dropped since start", self.sending)
+        let gaps = match self.gaps {
+            0 => String::new(),
+            gaps => format!("; {} where readings never arrived", pluralise(gaps, "gap")),
+        };
+        format!("{} of {devices} sending, {dropped} dropped since start{gaps}", self.sending)
     }
 
     /// Warnings about MQTT monitors, one message each.

@@ -239,7 +239,8 @@ impl MqttService<'_> {
         let (device, session) = self.session_for(hospital, opened)?;
         let score = score::of(&opened.vitals.values);
         let report = self.report(device, session, opened, source, score);
-        loss.into_iter().for_each(|length| session.feed.report_loss(length, report.taken, source.cadence));
+        let is_gap =
+            loss.is_some_and(|length| session.feed.report_loss(length, report.taken, source.cadence));
         session.is_late = opened.age() > session.limit;
         let sample = session.feed.submit(report);
         let heard = &mut device.heard;
@@ -267,6 +268,7 @@ impl MqttService<'_> {
             hospital.latencies.receive.observe(opened.arrived.since(sent));
             unsaved.sent.push(sent);
         }
+        hospital.gaps += u64::from(is_gap);
         hospital.latencies.processing.observe(self.ward.clock.elapsed() - began);
         Ok(())
     }

@@ -66,6 +66,8 @@ pub struct MqttMonitors {
     sessions: BTreeMap<WearableName, Session>,
     windows: BTreeMap<KeyNumber, Window>,
     drops: Drops,
+    /// The number of gaps found in the monitors' readings since start-up.
+    gaps: u64,
     pub(crate) backlog: Backlog,
     is_subscribed: bool,
     /// Dropped messages from unknown devices since start-up, by reason.
@@ -212,6 +214,7 @@ impl<'a> MqttService<'a> {
             undated: those(|session| session.is_undated),
             without_bed: without_bed.map(|device| device.stored.name.clone()).collect(),
             dropped: hospital.drops.view(now),
+            gaps: hospital.gaps,
         })
     }
 }

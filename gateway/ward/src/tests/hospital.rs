@@ -84,6 +84,9 @@ async fn readings_lost_at_the_broker_are_reported_as_a_gap() {
             let [from, to] = [599 - clock_error, 0].map(before_now).map(rfc3339);
             let has_period = matches!(&gaps[..], [gap] if gap.ends_with(&format!("{from} and {to}")));
             assert_eq!(has_period, is_gap, "{name}, {clock_error}: {gaps:?}");
+            let status = ward.mqtt().hospital_status(ward.now().mono).unwrap().said();
+            let loss = if is_gap { "; 1 gap where readings never arrived" } else { "" };
+            assert!(status.ends_with(&format!("0 messages dropped since start{loss}")), "{name}: {status}");
         }
     }
 }
