@@ -280,13 +280,17 @@ pub(super) async fn alarm(command: AlarmCommand) -> Result<(), ExitError> {
             common.output(&times, &format_times(&times))
         }
         AlarmCommand::Other(words) => {
-            let text = words.first().map(String::as_str).unwrap_or_default();
+            let words: Vec<_> = words.into_iter().take_while(|word| !word.starts_with("--")).collect();
+            let text = words.join(" ");
             Err(exit::usage(match words.iter().find_map(|word| word.parse::<u64>().ok()) {
-                Some(alarm) => {
+                _ if words.first().is_some_and(|word| word == "list") => {
+                    "to list alarms, run: gateway alarms".into()
+                }
+                // A longer text that contains a number is more likely an emergency message.
+                Some(alarm) if words.len() <= 2 => {
                     format!("a subcommand is required: gateway alarm accept | reject | show {alarm}")
                 }
-                None if text == "list" => "to list alarms, run: gateway alarms".into(),
-                None => format!(
+                _ => format!(
                     "usage: gateway alarm accept | reject | show N; gateway alarms lists the alarms. Did you mean to send {text:?} to patients? Run: gateway alert {text:?}"
                 ),
             }))
