@@ -30,7 +30,7 @@ pub struct HospitalStatus {
     pub without_bed: Vec<WearableName>,
     /// Messages dropped since start-up, by reason.
     pub dropped: Vec<DroppedView>,
-    /// The number of gaps found since start-up, in which a monitor's readings never reached the gateway.
+    /// The number of gaps in the monitors' timestamps since start-up, excluding silences that the gateway observed.
     #[serde(default)]
     pub gaps: u64,
 }
@@ -57,7 +57,7 @@ impl HospitalStatus {
         let devices = pluralise(self.keys, "device");
         let gaps = match self.gaps {
             0 => String::new(),
-            gaps => format!("; {} where readings never arrived", pluralise(gaps, "gap")),
+            gaps => format!("; {} in the readings", pluralise(gaps, "gap")),
         };
         format!("{} of {devices} sending, {dropped} dropped since start{gaps}", self.sending)
     }

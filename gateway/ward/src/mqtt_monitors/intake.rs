@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, iter, mem, time::Duration};
 
 use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
-use gateway_model::settings::Profile;
+use gateway_model::settings::{CLOCK_TOLERANCE, Profile};
 use gateway_store::{WriteTx, hospital::ReplayWindowUpdate};
 use hospital::{Bed, Refusal, envelope::Content, score, score::Score};
 use protocol::{
@@ -48,7 +48,10 @@ impl MqttMonitors {
         let previous = self.windows.get(&key)?.previous(&mark).filter(|at| *at >= session.feed.assigned())?;
         let last_heard = self.devices.get(&opened.bed.device)?.heard.last.as_ref();
         let silence = last_heard.map_or(Duration::ZERO, |(_, at)| opened.arrived.since(*at));
-        Some(opened.taken().since(previous)).filter(|length| *length > silence + session.limit)
+        // If both timestamps are in the future, the clock's error cancels out. A single one may be an outlier.
+        let end = if previous.since(opened.arrived) > CLOCK_TOLERANCE { mark.0 } else { opened.taken() };
+        let length = end.since(previous).min(opened.arrived.since(session.feed.assigned()));
+        Some(length).filter(|length| *length > silence + session.limit)
     }
 }
 

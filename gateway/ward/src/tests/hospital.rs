@@ -63,7 +63,7 @@ async fn readings_lost_at_the_broker_are_reported_as_a_gap() {
         ("paused", &[(1, 0), (600, 0), (1, 0)], false),
         ("spot", &[(7_200, 3_600), (0, 0)], false),
     ] {
-        for clock_error in [0, 100] {
+        for (clock_error, detected_seconds) in [(0, 599), (100, 499), (3_600, 599)] {
             let (clinic, bed) = (fixtures::Clinic::new().await, Bed::new("h", "w", name).unwrap());
             let (ward, names) = (&clinic.ward, [bed.device.to_string()]);
             let keys = ward.mqtt().change_keys(&names, KeyChange::Provision, &fixtures::by()).await.unwrap();
@@ -81,11 +81,11 @@ async fn readings_lost_at_the_broker_are_reported_as_a_gap() {
             assert_eq!(is_raised, is_gap, "{name}, {clock_error}");
             let gaps = journal_messages(ward, |event| matches!(event, JournalEvent::Gap { .. })).await;
             let before_now = |seconds: i64| UnixMillis(ward.now().wall.0 - seconds.unsigned_abs() * 1_000);
-            let [from, to] = [599 - clock_error, 0].map(before_now).map(rfc3339);
+            let [from, to] = [detected_seconds, 0].map(before_now).map(rfc3339);
             let has_period = matches!(&gaps[..], [gap] if gap.ends_with(&format!("{from} and {to}")));
             assert_eq!(has_period, is_gap, "{name}, {clock_error}: {gaps:?}");
             let status = ward.mqtt().hospital_status(ward.now().mono).unwrap().said();
-            let loss = if is_gap { "; 1 gap where readings never arrived" } else { "" };
+            let loss = if is_gap { "; 1 gap in the readings" } else { "" };
             assert!(status.ends_with(&format!("0 messages dropped since start{loss}")), "{name}: {status}");
         }
     }
