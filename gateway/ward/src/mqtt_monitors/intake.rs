@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, iter, mem, time::Duration};
 
 use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
-use gateway_model::settings::{CLOCK_TOLERANCE, Profile};
+use gateway_model::settings::Profile;
 use gateway_store::{WriteTx, hospital::ReplayWindowUpdate};
 use hospital::{Bed, Refusal, envelope::Content, score, score::Score};
 use protocol::{
@@ -38,22 +38,6 @@ struct Unsaved {
 }
 
 type ByDevice = BTreeMap<(DeviceId, WearableName), Unsaved>;
-
-impl MqttMonitors {
-    /// The time since the previous reading, if readings were lost in between, for example from a full broker queue. A
-    /// silence that the gateway observed does not count, because it raises a no-data alarm.
-    fn loss_before(&self, opened: &ValidatedReading) -> Option<Duration> {
-        let (key, mark) = opened.mark.filter(|_| opened.is_protected())?;
-        let session = self.sessions.get(&opened.bed.device)?;
-        let previous = self.windows.get(&key)?.previous(&mark).filter(|at| *at >= session.feed.assigned())?;
-        let last_heard = self.devices.get(&opened.bed.device)?.heard.last.as_ref();
-        let silence = last_heard.map_or(Duration::ZERO, |(_, at)| opened.arrived.since(*at));
-        // If both timestamps are in the future, the clock's error cancels out. A single one may be an outlier.
-        let end = if previous.since(opened.arrived) > CLOCK_TOLERANCE { mark.0 } else { opened.taken() };
-        let length = end.since(previous).min(opened.arrived.since(session.feed.assigned()));
-        Some(length).filter(|length| *length > silence + session.limit)
-    }
-}
 
 impl MqttService<'_> {
     /// Processes a batch of MQTT messages. On success, each is stored or counted as dropped, and may be acknowledged.
@@ -247,6 +231,8 @@ impl MqttService<'_> {
         session.is_late = opened.age() > session.limit;
         let sample = session.feed.submit(report);
         let heard = &mut device.heard;
+        let delay = session.queue_delay(opened).unwrap_or_default().max(opened.age());
+        heard.delivery.record(opened, delay, session.limit);
         heard.key = opened.mark.map(|(key, _)| key);
         heard.taken += 1;
         heard.decrypted += u64::from(opened.mark.is_some());

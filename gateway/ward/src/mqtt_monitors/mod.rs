@@ -11,6 +11,7 @@ mod drops;
 mod intake;
 mod keys;
 mod latencies;
+mod loss;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -32,7 +33,7 @@ use protocol::{
 };
 
 pub use self::keys::{GRACE, KeyChange, KeyError};
-use self::{assignment::Session, backlog::Backlog, drops::Drops, latencies::Latencies};
+use self::{assignment::Session, backlog::Backlog, drops::Drops, latencies::Latencies, loss::Delivery};
 use crate::{services::MqttService, state::devices::capabilities::MQTT_MONITOR};
 
 /// After a device has been silent for this long, only its latest replay marker is retained.
@@ -97,6 +98,7 @@ pub struct MessageStats {
     pub dropped: BTreeMap<Refusal, u64>,
     /// The key that decrypted the last message.
     key: Option<KeyNumber>,
+    delivery: Delivery,
 }
 
 impl MqttMonitors {

@@ -59,11 +59,15 @@ async fn readings_lost_at_the_broker_are_reported_as_a_gap() {
         ("overflow", &overflow[..], true),
         ("cuff_next", &overflow, true),
         ("once_ahead", &[(0, -9_000), (600, 600), (0, 599), (0, 0)], true),
+        ("after_an_hour", &[(3_600, 0), (600, 600), (0, 599), (0, 0)], true),
+        ("steady_backlog", &[(600, 600), (100, 599), (0, 0)], true),
+        ("clock_jump", &[(3_600, 0), (1, -600), (1, -600)], false),
+        ("jump_while_off", &[(3_600, 0), (100, -600), (1, -600)], false),
         ("complete", &[(12, 12), (0, 6), (0, 0)], false),
         ("paused", &[(1, 0), (600, 0), (1, 0)], false),
         ("spot", &[(7_200, 3_600), (0, 0)], false),
     ] {
-        for (clock_error, detected_seconds) in [(0, 599), (100, 499), (3_600, 599)] {
+        for clock_error in [0, 100, 600, 3_600] {
             let (clinic, bed) = (fixtures::Clinic::new().await, Bed::new("h", "w", name).unwrap());
             let (ward, names) = (&clinic.ward, [bed.device.to_string()]);
             let keys = ward.mqtt().change_keys(&names, KeyChange::Provision, &fixtures::by()).await.unwrap();
@@ -80,8 +84,7 @@ async fn readings_lost_at_the_broker_are_reported_as_a_gap() {
                 ward.monitoring().alarms().iter().any(|alarm| alarm.condition == ::alarms::Condition::Gap);
             assert_eq!(is_raised, is_gap, "{name}, {clock_error}");
             let gaps = journal_messages(ward, |event| matches!(event, JournalEvent::Gap { .. })).await;
-            let before_now = |seconds: i64| UnixMillis(ward.now().wall.0 - seconds.unsigned_abs() * 1_000);
-            let [from, to] = [detected_seconds, 0].map(before_now).map(rfc3339);
+            let [from, to] = [599_000, 0].map(|ago| rfc3339(UnixMillis(ward.now().wall.0 - ago)));
             let has_period = matches!(&gaps[..], [gap] if gap.ends_with(&format!("{from} and {to}")));
             assert_eq!(has_period, is_gap, "{name}, {clock_error}: {gaps:?}");
             let status = ward.mqtt().hospital_status(ward.now().mono).unwrap().said();
