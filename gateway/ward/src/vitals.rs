@@ -178,6 +178,9 @@ impl Ward {
                 sender.unassigned.remove(&sample.seq);
             }
         }
+        if !is_refused && let Some(last) = batches.iter().flat_map(|batch| &batch.samples).next_back() {
+            state.devices.lost_periods.retain(|&(of, first), _| of != device || first > last.seq);
+        }
         if has_unsaved_spot && appended.is_err() {
             state.monitor.mark_unsaved_spot(device);
         }
@@ -211,10 +214,8 @@ impl Ward {
             if let Some(mistake) = mistake(&remark) {
                 self.remark(device, mistake, now);
             }
-            if let JournalEvent::Gap { patient, first, .. } = &remark {
-                let mut state = self.state();
-                state.devices.lost_periods.remove(&(device, Seq(*first)));
-                state.monitor.record_gap(patient, now.mono);
+            if let JournalEvent::Gap { patient, .. } = &remark {
+                self.state().monitor.record_gap(patient, now.mono);
             }
             self.publish(remark);
         }
