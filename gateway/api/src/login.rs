@@ -15,6 +15,7 @@ use gateway_model::{
     errors::ErrorCode,
     journal::{JournalEvent, StaffStep},
     pin,
+    text::shell_text,
 };
 use gateway_store::staff::{ApiToken, Member, key, token_name};
 use gateway_ward::Ward;
@@ -226,8 +227,9 @@ impl Api {
             }
             left => {
                 let message = format!(
-                    "wrong PIN for {name} (tries left: {left}, then the account is locked here for {}). Try again, or ask an administrator to reset the PIN: gateway staff pin {name:?}",
-                    Readable(LOCKOUT)
+                    "wrong PIN for {name} (tries left: {left}, then the account is locked here for {}). Try again, or ask an administrator to reset the PIN: gateway staff pin {}",
+                    Readable(LOCKOUT),
+                    shell_text(name)
                 );
                 Err(ErrorCode::WrongPin.error(message))
             }
@@ -237,8 +239,9 @@ impl Api {
 
 fn locked(name: &str, left: Duration) -> ExitError {
     let message = format!(
-        "too many wrong PINs for {name} from here; wait {}, or ask an administrator to reset the PIN: gateway staff pin {name:?}",
-        Readable(left)
+        "too many wrong PINs for {name} from here; wait {}, or ask an administrator to reset the PIN: gateway staff pin {}",
+        Readable(left),
+        shell_text(name)
     );
     ErrorCode::Locked.error(message)
 }

@@ -6,6 +6,7 @@ use gateway_model::{
     errors::ErrorCode,
     permission::DutyRelation,
     request::{Request, Scope},
+    text::shell_text,
 };
 use host::exit::ExitError;
 
@@ -47,8 +48,8 @@ impl Api {
         let flag = patient.map_or_else(String::new, |patient| format!(" --patient {patient}"));
         let next = if by.is_member() {
             format!(
-                "A doctor, an administrator, a nurse on duty, or the owner at the gateway's machine can assign duty: gateway duty {:?} on{flag}",
-                by.to_string()
+                "A doctor, an administrator, a nurse on duty, or the owner at the gateway's machine can assign duty: gateway duty {} on{flag}",
+                shell_text(&by.to_string())
             )
         } else {
             "This requires a nurse's name and PIN, or the doctor role".into()

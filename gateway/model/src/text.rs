@@ -140,8 +140,18 @@ pub fn shell_word(path: &std::path::Path) -> String {
     if path.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c)) {
         path.into_owned()
     } else {
-        format!("'{}'", path.replace('\'', r"'\''"))
+        single_quoted(&path)
     }
+}
+
+/// Quotes a user's text as one argument of a suggested command, so that a shell expands nothing in it.
+pub fn shell_text(text: &str) -> String {
+    let text = text.replace(char::is_control, " ");
+    if text.contains(['$', '`', '!', '"', '\\']) { single_quoted(&text) } else { format!("\"{text}\"") }
+}
+
+fn single_quoted(text: &str) -> String {
+    format!("'{}'", text.replace('\'', r"'\''"))
 }
 
 /// The patient's name, or their id if no name was entered.

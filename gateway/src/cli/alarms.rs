@@ -12,7 +12,7 @@ use gateway_console::table::table;
 use gateway_model::{
     exit,
     request::{Request, operations as op},
-    text::{alarm_step, duration, pluralise},
+    text::{alarm_step, duration, pluralise, shell_text},
     time,
     time::millis,
     view::{AlarmView, EcgView, EpisodeView, LimitsView, RuleView},
@@ -291,7 +291,8 @@ pub(super) async fn alarm(command: AlarmCommand) -> Result<(), ExitError> {
                     format!("a subcommand is required: gateway alarm accept | reject | show {alarm}")
                 }
                 _ => format!(
-                    "usage: gateway alarm accept | reject | show N; gateway alarms lists the alarms. Did you mean to send {text:?} to patients? Run: gateway alert {text:?}"
+                    "usage: gateway alarm accept | reject | show N; gateway alarms lists the alarms. Did you mean to send {text:?} to patients? Run: gateway alert {}",
+                    shell_text(&text)
                 ),
             }))
         }

@@ -4,7 +4,7 @@ use clap::{Args, Subcommand};
 use gateway_console::table::table;
 use gateway_model::{
     request::{Request, operations as op},
-    text::short,
+    text::{shell_text, short},
     time,
     view::{AddedChannel, ChannelKind, ChannelTest, ChannelView, HoursKind, HoursView},
 };
@@ -133,7 +133,10 @@ async fn list_or_set(
     super::ask::confirm(false, &Vec::from_iter(doubt), "Set this rota?")?;
     let render = |set: &Option<HoursView>| match (set, kind) {
         (None, HoursKind::Rota) => {
-            format!("{name} has no rota; any current duty continues until you run: gateway duty {name:?} off")
+            format!(
+                "{name} has no rota; any current duty continues until you run: gateway duty {} off",
+                shell_text(&name)
+            )
         }
         (None, HoursKind::Quiet) => format!("{name} has no quiet hours"),
         (Some(HoursView { who, hours, now, .. }), HoursKind::Rota) => {
@@ -186,8 +189,9 @@ fn format_added(AddedChannel { who, address, code, link, .. }: &AddedChannel) ->
         format!("\nthe code works once, within 10 minutes; anyone who sends it can answer alarms as {who}")
     });
     format!(
-        "{text}{}\nthen lock the phone and test the channel: gateway channel test {who:?}",
-        once.unwrap_or_default()
+        "{text}{}\nthen lock the phone and test the channel: gateway channel test {}",
+        once.unwrap_or_default(),
+        shell_text(who)
     )
 }
 

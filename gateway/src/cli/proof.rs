@@ -10,6 +10,7 @@ use clap::Subcommand;
 use gateway_model::{
     exit,
     request::operations as op,
+    text::shell_word,
     time,
     time::millis,
     view::{AlertKind, DrillView, Missing},
@@ -71,7 +72,10 @@ fn save_proof(common: &CommonArgs, proof: &str, out: &Path) -> Result<(), ExitEr
     }
     file::write_private(out, proof.as_bytes())
         .map_err(|error| exit::failed(format!("{name} cannot be written: {error}")))?;
-    let text = format!("The receipts are in {name}. To check them anywhere: gateway alerts verify {name}");
+    let text = format!(
+        "The receipts are in {name}. To check them anywhere: gateway alerts verify {}",
+        shell_word(out)
+    );
     common.output(&serde_json::json!({ "file": name }), &text)
 }
 

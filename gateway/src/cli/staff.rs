@@ -10,6 +10,7 @@ use gateway_model::{
     exit,
     pin::Pin,
     request::operations as op,
+    text::shell_text,
     time,
     view::{DutyView, MemberView, TokenView},
 };
@@ -133,8 +134,8 @@ pub(super) async fn staff(command: StaffCommand) -> Result<(), ExitError> {
                 let mut text = format!("{} was added as {role}{}", member.name, generated_pin_note(member));
                 if role.is_clinical() {
                     text += &format!(
-                        "{reopened}\nto put them on duty for the ward: gateway duty {:?} on",
-                        member.name
+                        "{reopened}\nto put them on duty for the ward: gateway duty {} on",
+                        shell_text(&member.name)
                     );
                 }
                 text

@@ -69,6 +69,7 @@ fn alarm_with_text_suggests_alert_and_silence_is_capped() {
     let ward = Ward::open();
     ward.cli(&["alarm", "Fire"]).assert_exit(64, &["gateway alert \"Fire\""]);
     ward.cli(&["alarm", "Fire", "in", "room", "12"]).assert_exit(64, &["gateway alert \"Fire in room 12\""]);
+    ward.cli(&["alarm", "Fire!!", "$HOME"]).assert_exit(64, &["gateway alert 'Fire!! $HOME'"]);
     ward.cli(&["alarm", "acept", "13"]).assert_exit(64, &["accept | reject | show 13"]);
     assert_eq!(ward.cli_json(&["silence", "--for", "1h"]), 120_000);
     assert_eq!(ward.cli_json(&["alarms"]), json!([]));

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, net::SocketAddr, num::NonZeroU16, path::PathBuf};
 
-use gateway_model::{actor::Actor, exit, view::LegacyDeviceView};
+use gateway_model::{actor::Actor, exit, text::shell_word, view::LegacyDeviceView};
 use gateway_ward::Ward;
 use host::{exit::ExitError, file};
 use pico::{Key, key};
@@ -96,7 +96,7 @@ impl LegacySettings {
             }
         }
         if let Some((name, path)) = keys.keys().next().zip(self.keys.as_ref()) {
-            let path = path.display();
+            let path = shell_word(path);
             tracing::warn!(
                 "[legacy] keys is imported at the first start only, and the file has changed since ({name}); to import it, run: gateway legacy import {path}"
             );

@@ -6,6 +6,7 @@ use gateway_model::{
     actor::Actor,
     exit,
     settings::{UnsafeSetting, is_default_secret},
+    text::shell_word,
 };
 use gateway_ward::{Ward, mqtt_monitors::Source};
 use hospital::{envelope::ALL_TOPICS, keyfile};
@@ -196,7 +197,7 @@ impl Brokers {
                 Err(error) if error.kind() == ErrorKind::NotFound => continue,
                 Err(error) => Err(error.to_string()),
             };
-            let path = path.display();
+            let path = shell_word(path);
             if is_first {
                 all.extend(keys.map_err(|why| wrong(format!("{path}: {why}")))?);
             } else if let Some(name) = keys.unwrap_or_default().keys().find(is_new) {

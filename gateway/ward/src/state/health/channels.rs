@@ -5,6 +5,7 @@ use std::time::Duration;
 use gateway_model::{
     event::rfc3339,
     journal::{ChannelStep, JournalEvent},
+    text::shell_text,
     view::{ChannelKind, ChannelView},
 };
 use gateway_store::channels::Contact;
@@ -100,7 +101,8 @@ impl Health {
                 view(personal_channel_name(who, *kind), *kind, is_shown(who).then(|| address.clone()));
             if !servers.iter().any(|(_, known, _)| known == kind) {
                 view.trouble = Some(format!(
-                    "no [{kind}] server is set up; add it under Administration, or: gateway channel remove {who:?} {kind}"
+                    "no [{kind}] server is set up; add it under Administration, or: gateway channel remove {} {kind}",
+                    shell_text(who)
                 ));
             }
             Some(ChannelView { who: Some(who.to_owned()), names: *names, ..view })
