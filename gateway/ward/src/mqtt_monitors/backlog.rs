@@ -74,7 +74,7 @@ impl Backlog {
         self.exists(now).then_some(if is_lasting { Priority::High } else { Priority::Medium })
     }
 
-    fn exists(&self, now: Monotonic) -> bool {
+    pub(super) fn exists(&self, now: Monotonic) -> bool {
         self.is_storing_late(now)
             || self.overloaded_since(now).is_some()
             || self.last_delayed.is_some_and(|at| now.since(at) <= MAX_DELAY + self.pace)

@@ -223,6 +223,7 @@ impl MqttService<'_> {
     ) -> Result<(), Refusal> {
         let began = self.ward.clock.elapsed();
         let loss = hospital.loss_before(opened);
+        let has_backlog = hospital.backlog.exists(self.ward.now().mono);
         let (device, session) = self.session_for(hospital, opened)?;
         let score = score::of(&opened.vitals.values);
         let report = self.report(device, session, opened, source, score);
@@ -231,8 +232,7 @@ impl MqttService<'_> {
         session.is_late = opened.age() > session.limit;
         let sample = session.feed.submit(report);
         let heard = &mut device.heard;
-        let delay = session.queue_delay(opened).unwrap_or_default().max(opened.age());
-        heard.delivery.record(opened, delay, session.limit);
+        heard.delivery.record(opened, session.limit, has_backlog);
         heard.key = opened.mark.map(|(key, _)| key);
         heard.taken += 1;
         heard.decrypted += u64::from(opened.mark.is_some());

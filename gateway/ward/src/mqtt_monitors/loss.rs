@@ -9,6 +9,8 @@ use super::{MqttMonitors, decryption::ValidatedReading};
 
 /// How long a monitor's transit time must be steady to show that no queue is draining.
 const STEADY_PERIOD: Duration = Duration::from_secs(60);
+/// The variation in transit time that still counts as steady.
+const MAX_JITTER_MS: u64 = 5_000;
 
 /// Tracks when a monitor's readings last arrived without queuing, regardless of the error of its clock.
 #[derive(Debug, Default)]
@@ -20,16 +22,14 @@ pub(super) struct Delivery {
 }
 
 impl Delivery {
-    /// Records a stored reading. `delay` is its known waiting time, and `limit` is the tolerated variation.
-    pub(super) fn record(&mut self, reading: &ValidatedReading, delay: Duration, limit: Duration) {
+    /// Records a stored reading. `limit` is the age up to which a reading is live.
+    pub(super) fn record(&mut self, reading: &ValidatedReading, limit: Duration, has_backlog: bool) {
         let Some(transit) = reading.transit_ms() else { return };
-        let is_steady = |(_, first): &(_, i64)| {
-            Duration::from_millis(transit.abs_diff(*first)) <= limit.min(STEADY_PERIOD / 2)
-        };
+        let is_steady = |(_, first): &(_, i64)| transit.abs_diff(*first) <= MAX_JITTER_MS;
         let since = self.steady_since.filter(is_steady).unwrap_or((reading.arrived, transit));
         self.steady_since = Some(since);
-        if delay <= limit && reading.arrived.since(since.0) >= STEADY_PERIOD {
-            self.last_live = Some(reading.arrived);
+        if !has_backlog && reading.age() <= limit && reading.arrived.since(since.0) >= STEADY_PERIOD {
+            self.last_live = Some(reading.taken());
         }
     }
 }
@@ -43,10 +43,12 @@ impl MqttMonitors {
         let (heard, assigned) = (&self.devices.get(&reading.bed.device)?.heard, session.feed.assigned());
         let previous = self.windows.get(&key)?.previous(&mark).filter(|at| *at >= assigned)?;
         let silence = heard.last.as_ref().map_or(Duration::ZERO, |(_, at)| reading.arrived.since(*at));
-        let elapsed = reading.arrived.since(heard.delivery.last_live.unwrap_or(assigned).max(assigned));
-        // A constant clock error cancels out. A step that is longer than the elapsed time means that the clock jumped.
-        let step = Some(mark.0.since(previous)).filter(|step| *step <= elapsed + session.limit);
-        let length = step.unwrap_or_else(|| reading.taken().since(previous)).min(elapsed);
+        let last_live = heard.delivery.last_live.filter(|at| *at >= assigned);
+        let elapsed = reading.arrived.since(last_live.unwrap_or(assigned));
+        // A constant clock error cancels out. An outlier must not turn the whole assignment into a gap.
+        let is_outlier = last_live.is_none() && mark.0.since(previous) > elapsed + session.limit;
+        let end = if is_outlier { reading.taken() } else { mark.0 };
+        let length = end.since(previous).min(elapsed);
         Some(length).filter(|length| *length > silence + session.limit)
     }
 }

@@ -55,14 +55,18 @@ async fn silence_after_one_reading_raises_no_data_except_for_cuffs_and_spot_devi
 async fn readings_lost_at_the_broker_are_reported_as_a_gap() {
     // Each reading is (seconds since the previous arrival, age in seconds).
     let overflow = [(600, 600), (0, 599), (0, 0)];
+    let steady_backlog = [&[(600, 600)][..], &[(1, 600); 70], &[(0, 599), (0, 0)]].concat();
+    let two_outliers = [&[(3_600, 0), (5, -600)][..], &[(5, 0); 200], &[(5, -600)]].concat();
     for (name, readings, is_gap) in [
         ("overflow", &overflow[..], true),
         ("cuff_next", &overflow, true),
         ("once_ahead", &[(0, -9_000), (600, 600), (0, 599), (0, 0)], true),
         ("after_an_hour", &[(3_600, 0), (600, 600), (0, 599), (0, 0)], true),
-        ("steady_backlog", &[(600, 600), (100, 599), (0, 0)], true),
+        ("steady_backlog", &steady_backlog, true),
         ("clock_jump", &[(3_600, 0), (1, -600), (1, -600)], false),
         ("jump_while_off", &[(3_600, 0), (100, -600), (1, -600)], false),
+        ("two_outliers", &two_outliers, false),
+        ("jump_in_loss", &[(3_600, 0), (599, 599), (0, -60)], true),
         ("complete", &[(12, 12), (0, 6), (0, 0)], false),
         ("paused", &[(1, 0), (600, 0), (1, 0)], false),
         ("spot", &[(7_200, 3_600), (0, 0)], false),
