@@ -13,7 +13,7 @@ use gateway_model::{
     exit,
     journal::JournalEvent,
     request::Request,
-    text::pluralise,
+    text::{pluralise, shell_word},
     time,
     view::{AuditMatches, EntryView, HeadView},
 };
@@ -229,7 +229,7 @@ fn list_file(common: &CommonArgs, path: &Path, filter: &Filter, last: u32) -> Re
     }
     Err(exit::failed(format!(
         "NOT PROVED: rows were changed or removed; to list them: gateway audit verify {}",
-        path.display()
+        shell_word(path)
     )))
 }
 

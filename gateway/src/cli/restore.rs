@@ -11,7 +11,7 @@ use crypto::Secret;
 use gateway_model::{
     bed::natural_sort_key,
     exit,
-    text::{bytes, pluralise},
+    text::{bytes, pluralise, shell_word},
     time,
 };
 use gateway_replication::backup::restore::{
@@ -152,7 +152,7 @@ async fn inspect_backup(found: &BackupSource, key: &RecoveryKey, json: bool) -> 
         let message = format!(
             "The backup is open, read-only. {}\n\nLook at it from another terminal, for instance:\n\n    gateway vitals P001 --data-dir {}\n\nCtrl-C closes the backup; nothing is changed.",
             summary(&restored),
-            folder.display()
+            shell_word(&folder)
         );
         if json { super::json(&restored)? } else { line(&message)? }
         std::future::pending().await
