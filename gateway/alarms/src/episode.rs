@@ -9,7 +9,7 @@ use protocol::{
 
 use super::{
     Alarm, Alarms, Condition, Escalation, Finding, Key, Latch, Level, Moment, Priority, Step,
-    deterioration::Baseline,
+    deterioration::Baseline, late::ADJOINING,
 };
 
 /// If the condition of an accepted alarm returns after at least this long, it is a relapse and staff are called again.
@@ -137,7 +137,8 @@ impl Alarms {
             (alarm.worst, alarm.sensor, alarm.failing, alarm.recurrences, alarm.baseline.map(Baseline::value))
         };
         let before = stored(alarm);
-        if !alarm.is_ongoing() {
+        let has_returned = !alarm.is_ongoing();
+        if has_returned {
             alarm.recurrences += 1;
             alarm.returned = Some(Moment::ago(now, since.unwrap_or_default()));
             step = alarm.gone.map(|_| Step::Again {});
@@ -166,6 +167,9 @@ impl Alarms {
         }
         if sounds {
             self.break_silence(priority);
+        }
+        if has_returned {
+            self.merge_late(key, Moment::ago(now, ADJOINING), now);
         }
     }
 

@@ -48,9 +48,8 @@ impl Alarms {
         let known = self.active.range(live.with_latched()).chain(self.ended.range(live.with_latched()));
         let mut others = known.filter(|(key, _)| Some(*key) != summary.as_ref()).map(|(_, alarm)| alarm);
         if let Some(other) = others.find(covers) {
-            let is_ongoing = other.is_ongoing();
-            if let Some(summary) = summary.filter(|_| is_ongoing) {
-                self.merge(&summary, &live, onset, now);
+            if other.is_ongoing() {
+                self.merge_late(&live, onset, now);
             }
             return;
         }
@@ -111,8 +110,9 @@ impl Alarms {
         Some(Alarm { latch: None, gone: None, ..self.active.remove(&key)? })
     }
 
-    /// Closes a late alarm that turns out to be only the beginning of the live alarm.
-    fn merge(&mut self, summary: &Key, live: &Key, onset: Moment, now: Now) {
+    /// Closes a late alarm that turns out to be only the beginning of the live alarm's episode, which began by `onset`.
+    pub(crate) fn merge_late(&mut self, live: &Key, onset: Moment, now: Now) {
+        let Some(summary) = &self.summary(live).map(Key::of) else { return };
         let is_same =
             |late: &&Alarm| late.recurrences == 0 && late.gone.is_some_and(|gone| onset.wall <= gone.wall);
         let late = self
