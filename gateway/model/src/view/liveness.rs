@@ -31,7 +31,7 @@ impl Downtime {
         let longest = periods.iter().max_by_key(|period| period.length().unwrap_or(Duration::MAX))?;
         Some(match periods.len() - 1 {
             0 => longest.to_string(),
-            others => format!("{longest}, and in {}; see the handover", pluralise(others, "shorter period")),
+            others => format!("{longest}, and in {}; see the handover", pluralise(others, "other period")),
         })
     }
 }
