@@ -557,15 +557,19 @@ fn advice(alarm: &Alarm, what: &str) -> Option<String> {
             return Some(format!("{what}, recovered for now"));
         }
         _ if alarm.state() != State::Latched => return None,
-        _ if alarm.is_late => return Some(format!("{what}, {}: check the patient", Latch::Late)),
-        Condition::NoHeartbeat => "heartbeat returned".into(),
-        Condition::Help => "call for help cancelled".into(),
         Condition::TooLow(sign) | Condition::TooHigh(sign) => {
             format!("{} was {}", alarm.label(sign, true), format_level(alarm.worst, alarm))
         }
+        _ if alarm.is_late => what.into(),
+        Condition::NoHeartbeat => "heartbeat returned".into(),
+        Condition::Help => "call for help cancelled".into(),
         _ => format!("{what}, ended"),
     };
-    Some(over + ": check soon")
+    Some(if alarm.is_late {
+        format!("{over}, {}: check the patient", Latch::Late)
+    } else {
+        over + ": check soon"
+    })
 }
 
 /// The text of a NEWS2 alarm. The score and advice update immediately, but the priority rises only once the score is

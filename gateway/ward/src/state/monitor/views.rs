@@ -246,9 +246,11 @@ impl Monitor {
             view.qualify(Advice::Beats);
         }
         // Note that the sign is no longer measured, or a heart that has since stopped could still appear merely fast.
+        let is_series =
+            |sign| watch.zip(alarm.device).is_some_and(|(watch, device)| watch.streams(device, sign));
         if let Condition::TooLow(sign) | Condition::TooHigh(sign) = alarm.condition
             && alarm.is_ongoing()
-            && (!sign.is_pressure() || alarm.is_arterial())
+            && (!sign.is_pressure() || alarm.is_arterial() || is_series(sign))
             && !alarm.is_of_single_reading()
             && !watch.is_some_and(|watch| watch.measures(alarm, sign, now.mono))
         {

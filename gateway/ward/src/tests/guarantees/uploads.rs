@@ -67,3 +67,39 @@ async fn backlog_after_a_restart_ends_no_alarm_without_a_recovery() {
         }
     }
 }
+
+#[tokio::test]
+async fn relapse_during_an_outage_shares_one_alarm_with_its_live_readings() {
+    for (value, newest_first) in [(78, false), (78, true), (87, false), (87, true)] {
+        let mut scene = Scene::new().await;
+        scene.run(10, &with(SPO2, 80));
+        scene.run(90, &normal());
+        scene.disconnect();
+        scene.run(40, &with(SPO2, value));
+        scene.reconnect(newest_first);
+        scene.run(30, &with(SPO2, value));
+        assert_eq!(scene.call()["text"], format!("SpO2 {value} < 90 (2 times)"), "{newest_first}");
+    }
+}
+
+#[tokio::test]
+async fn alarm_from_a_backlog_shows_its_value_as_past_after_a_recovery() {
+    let mut scene = Scene::new().await;
+    scene.disconnect();
+    scene.run(40, &with(SPO2, 87));
+    scene.reconnect(false);
+    scene.run(30, &with(SPO2, 88));
+    assert_eq!(scene.call()["text"], "SpO2 88 < 90");
+    scene.run(30, &normal());
+    assert_eq!(scene.call()["text"], "SpO2 was 87, reported late: check the patient");
+}
+
+#[tokio::test]
+async fn interrupted_series_of_pressures_is_marked_as_outdated_but_a_cuff_reading_is_not() {
+    for (readings, text) in [(1, "MAP 40 < 60"), (20, "MAP 40 < 60 (last value, no current reading)")] {
+        let mut scene = Scene::new().await;
+        scene.run(readings, &[normal(), cuff(60, 30)].concat());
+        scene.run(40, &[]);
+        assert_eq!(scene.call()["text"], text);
+    }
+}
