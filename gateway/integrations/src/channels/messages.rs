@@ -131,13 +131,21 @@ pub(super) fn alarm(call: &StaffCall, is_simulated: bool, reader: &Recipient) ->
     }
 }
 
-/// Builds the update for a notification whose alarm is resolved or has a newer notification.
-pub(super) fn closed(number: u64, about: Option<&str>, owner: Option<&str>, is_again: bool) -> Notification {
+/// Builds the update for a notification whose alarm is resolved, or whose status is now in a message about `successor`.
+pub(super) fn closed(
+    number: u64,
+    about: Option<&str>,
+    owner: Option<&str>,
+    successor: Option<u64>,
+) -> Notification {
     let about = about.map_or_else(|| format!("alarm {number}"), str::to_owned);
-    let (state, text) = match owner {
-        _ if is_again => ("Earlier", format!("See the newer message for the status of alarm {number}.")),
-        Some(owner) => ("Resolved", format!("Alarm {number} was accepted by {owner}.")),
-        None => ("Resolved", format!("Alarm {number} resolved.")),
+    let (state, text) = match (successor, owner) {
+        (Some(other), _) if other != number => {
+            ("Earlier", format!("The related alarm {other} is still open."))
+        }
+        (Some(_), _) => ("Earlier", format!("See the newer message for the status of alarm {number}.")),
+        (None, Some(owner)) => ("Resolved", format!("Alarm {number} was accepted by {owner}.")),
+        (None, None) => ("Resolved", format!("Alarm {number} resolved.")),
     };
     Notification { title: format!("{state}: {about}"), text, ..Notification::default() }
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use alarms::{EscalationStage, Priority, State};
+use alarms::{Condition, EscalationStage, Priority, State};
 use gateway_model::view::ChannelKind;
 use gateway_ward::StaffCall;
 use host::entropy::system_rng;
@@ -75,6 +75,8 @@ struct Entry {
     owner: Option<String>,
     #[serde(skip)]
     patient: Option<String>,
+    #[serde(skip)]
+    condition: Option<Condition>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -127,12 +129,12 @@ impl Entry {
         calls.iter().find(|call| key(call) == self.alarm)
     }
 
-    /// Returns whether `call` has replaced this entry's alarm: it includes that alarm, or is an ongoing cardiac arrest
-    /// of the same patient. The message must then not say "Resolved".
+    /// Returns whether `call` has replaced this entry's alarm: it includes that alarm, or is the same patient's ongoing
+    /// cardiac arrest or ongoing alarm of the same condition. The message must then not say "Resolved".
     fn is_continued_by(&self, call: &StaffCall) -> bool {
         call.included.contains(&self.alarm.0)
             || call.alarm.patient == self.patient
-                && call.alarm.condition.is_arrest()
+                && (call.alarm.condition.is_arrest() || Some(call.alarm.condition) == self.condition)
                 && call.alarm.is_ongoing()
     }
 
@@ -204,6 +206,7 @@ impl Notified {
                         about: None,
                         owner: None,
                         patient: None,
+                        condition: None,
                     });
                 }
             }
@@ -222,6 +225,7 @@ impl Notified {
                 entry.about = Some(messages::about(&call.alarm, entry.simulated, reader));
                 entry.owner.clone_from(&call.alarm.owner);
                 entry.patient.clone_from(&call.alarm.patient);
+                entry.condition = Some(call.alarm.condition);
             }
             if entry.ticket.is_empty() {
                 entry.ticket = random_id();
@@ -292,22 +296,33 @@ impl Notified {
         while let Some(entry) = self.entries.get(at) {
             at += 1;
             let Some((message, shown)) = &entry.sent else { continue };
-            let is_again =
-                self.entries.iter().skip(at).any(|later| later.alarm == entry.alarm && later.sent.is_some())
-                    || entry.call(calls).is_none() && calls.iter().any(|call| entry.is_continued_by(call));
-            let (note, what) = match entry.call(calls).filter(|_| !is_again) {
+            let has_newer =
+                self.entries.iter().skip(at).any(|later| later.alarm == entry.alarm && later.sent.is_some());
+            let continuation =
+                || calls.iter().find(|call| entry.is_continued_by(call)).map(|call| call.alarm.alarm);
+            let successor = if has_newer {
+                Some(entry.alarm.0)
+            } else {
+                entry.call(calls).is_none().then(continuation).flatten()
+            };
+            let (note, what) = match entry.call(calls).filter(|_| !has_newer) {
                 Some(call) => match entry.note(call, reader) {
                     (_, shows) if shows == *shown => continue,
                     (note, shows) => (note, NotificationKind::Change { shows }),
                 },
                 // An email cannot be edited, and the newer one supersedes it, so send no update.
-                None if is_again && reader.kind == ChannelKind::Mail => {
+                None if successor.is_some() && reader.kind == ChannelKind::Mail => {
                     at -= 1;
                     self.entries.remove(at);
                     continue;
                 }
                 None => (
-                    messages::closed(entry.alarm.0, entry.about.as_deref(), entry.owner.as_deref(), is_again),
+                    messages::closed(
+                        entry.alarm.0,
+                        entry.about.as_deref(),
+                        entry.owner.as_deref(),
+                        successor,
+                    ),
                     NotificationKind::Close,
                 ),
             };

@@ -385,11 +385,14 @@ fn merged_alarm_is_not_reported_as_resolved() {
 }
 
 #[test]
-fn no_alarm_is_reported_as_resolved_during_an_arrest() {
-    let (mut notified, ann) = (Notified::default(), ann(true));
-    let [first, mut arrest] = [1, 2].map(|number| call(number, "high", &with("asked")));
-    arrest.alarm.condition = "no_heartbeat".parse().unwrap();
-    sent(&mut notified, &[first], &ann, false);
-    let notes = sent(&mut notified, &[arrest], &ann, false);
-    assert!(notes[1].title.starts_with("Earlier:"), "{notes:?}");
+fn no_alarm_is_reported_as_resolved_during_an_arrest_or_while_its_condition_persists() {
+    for (condition, is_open) in [("no_heartbeat", true), ("help", true), ("spo2_low", false)] {
+        let (mut notified, ann) = (Notified::default(), ann(true));
+        let [first, mut second] = [1, 2].map(|number| call(number, "high", &with("asked")));
+        second.alarm.condition = condition.parse().unwrap();
+        sent(&mut notified, &[first], &ann, false);
+        let update = &sent(&mut notified, &[second], &ann, false)[1];
+        assert_eq!(update.title.starts_with("Earlier:"), is_open, "{update:?}");
+        assert_eq!(update.text.contains("alarm 2 is still open"), is_open, "{update:?}");
+    }
 }
