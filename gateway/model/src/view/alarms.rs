@@ -558,7 +558,8 @@ fn advice(alarm: &Alarm, what: &str) -> Option<String> {
         }
         _ if alarm.state() != State::Latched => return None,
         Condition::TooLow(sign) | Condition::TooHigh(sign) => {
-            format!("{} was {}", alarm.label(sign, true), format_level(alarm.worst, alarm))
+            let count = if alarm.is_late { AlarmCourse::new(alarm).suffix() } else { String::new() };
+            format!("{} was {}{count}", alarm.label(sign, true), format_level(alarm.worst, alarm))
         }
         _ if alarm.is_late => what.into(),
         Condition::NoHeartbeat => "heartbeat returned".into(),
@@ -566,7 +567,8 @@ fn advice(alarm: &Alarm, what: &str) -> Option<String> {
         _ => format!("{what}, ended"),
     };
     Some(if alarm.is_late {
-        format!("{over}, {}: check the patient", Latch::Late)
+        let partly = if alarm.recurrences > 0 { "partly " } else { "" };
+        format!("{over}, {partly}{}: check the patient", Latch::Late)
     } else {
         over + ": check soon"
     })

@@ -79,6 +79,9 @@ async fn relapse_during_an_outage_shares_one_alarm_with_its_live_readings() {
         scene.reconnect(newest_first);
         scene.run(30, &with(SPO2, value));
         assert_eq!(scene.call()["text"], format!("SpO2 {value} < 90 (2 times)"), "{newest_first}");
+        scene.run(90, &normal());
+        let text = format!("SpO2 was {} (2 times), partly reported late: check the patient", value.min(80));
+        assert_eq!(scene.call()["text"], text, "{newest_first}");
     }
 }
 
