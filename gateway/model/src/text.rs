@@ -246,6 +246,18 @@ mod tests {
     }
 
     #[test]
+    fn shell_reads_a_quoted_text_unchanged() {
+        for text in ["Fire in room 12", "O'Brien", "it's $HOME", "`pwd`", "say \"go\"", "a\\", "*; é", ""] {
+            let script =
+                format!("printf '[%s]' {} {}", shell_text(text), shell_word(format!("/{text}").as_ref()));
+            let output = std::process::Command::new("sh").args(["-c", &script]).output().unwrap();
+            assert_eq!(String::from_utf8_lossy(&output.stdout), format!("[{text}][/{text}]"));
+        }
+        // Only an interactive shell expands `!`.
+        assert_eq!(shell_text("Go!\nNow"), "'Go! Now'");
+    }
+
+    #[test]
     fn cancellation_quotes_the_alert_within_the_size_limit() {
         assert_eq!(cancellation_text("Fire on\nfloor 2"), "Called off: \"Fire on floor 2\"");
         for text in ["é ".repeat(2_000), "漢".repeat(1_365), "x".repeat(4_096)] {

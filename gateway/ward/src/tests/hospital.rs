@@ -57,6 +57,7 @@ async fn readings_lost_at_the_broker_are_reported_as_a_gap() {
     let overflow = [(600, 600), (0, 599), (0, 0)];
     let steady_backlog = [&[(600, 600)][..], &[(1, 600); 70], &[(0, 599), (0, 0)]].concat();
     let two_outliers = [&[(3_600, 0), (5, -600)][..], &[(5, 0); 200], &[(5, -600)]].concat();
+    let unsteady_outlier = [&[(10, 8), (10, 0)].repeat(10)[..], &[(10, -9_000)]].concat();
     for (name, readings, is_gap) in [
         ("overflow", &overflow[..], true),
         ("cuff_next", &overflow, true),
@@ -66,6 +67,7 @@ async fn readings_lost_at_the_broker_are_reported_as_a_gap() {
         ("clock_jump", &[(3_600, 0), (1, -600), (1, -600)], false),
         ("jump_while_off", &[(3_600, 0), (100, -600), (1, -600)], false),
         ("two_outliers", &two_outliers, false),
+        ("unsteady_outlier", &unsteady_outlier, false),
         ("jump_in_loss", &[(3_600, 0), (599, 599), (0, -60)], true),
         ("complete", &[(12, 12), (0, 6), (0, 0)], false),
         ("paused", &[(1, 0), (600, 0), (1, 0)], false),
@@ -91,6 +93,7 @@ async fn readings_lost_at_the_broker_are_reported_as_a_gap() {
             let [from, to] = [599_000, 0].map(|ago| rfc3339(UnixMillis(ward.now().wall.0 - ago)));
             let has_period = matches!(&gaps[..], [gap] if gap.ends_with(&format!("{from} and {to}")));
             assert_eq!(has_period, is_gap, "{name}, {clock_error}: {gaps:?}");
+            assert!(ward.state().devices.lost_periods.is_empty(), "{name}");
             let status = ward.mqtt().hospital_status(ward.now().mono).unwrap().said();
             let loss = if is_gap { "; 1 gap in the readings" } else { "" };
             assert!(status.ends_with(&format!("0 messages dropped since start{loss}")), "{name}: {status}");
