@@ -1,5 +1,6 @@
 //! Serialisable views for commands, scripts and screens. The ward creates them, and the front ends format them.
 
+mod alarm_text;
 mod alarms;
 mod alerts;
 mod backtest;

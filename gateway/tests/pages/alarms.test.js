@@ -149,6 +149,7 @@ test("translated alarm texts claim no unobserved recovery", async () => {
     [{ ...heart, state: "latched", latch: "undated", advice: "check" }, "KEINE HERZAKTION, verspätet gemeldet, Zeit unbekannt: nach dem Patienten sehen"],
     [{ ...heart, reminder: true, text: "reminder: NO HEARTBEAT" }, "Erinnerung: KEINE HERZAKTION"],
     [{ ...low, advice: "settling" }, "HR 28 < 50 (3-mal), vorerst behoben"],
+    [{ ...low, advice: "partly_late" }, "HR 28 < 50 (3-mal), teilweise verspätet gemeldet: nach dem Patienten sehen"],
     [{ ...low, advice: "unmeasured" }, "HR 28 < 50 (3-mal) (letzter Wert, keine aktuelle Messung)"],
     [{ ...heart, condition: "ventricular_tachycardia", value: 180 }, "Kammertachykardie 180 /min"],
     [{ ...heart, condition: "ventricular_fibrillation", advice: "ended" }, "KAMMERFLIMMERN beendet: nach dem Patienten sehen"],

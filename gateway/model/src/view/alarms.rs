@@ -1,10 +1,6 @@
 //! Views of alarms and alarm limits.
 
-use std::{
-    cmp::{Ordering, Reverse},
-    collections::BTreeMap,
-    time::Duration,
-};
+use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
 use alarms::{
     Alarm, Arrhythmia, Condition, EscalationStage, Latch, Level, LimitRisk, Limits, Priority, Profile, Range,
@@ -13,12 +9,15 @@ use alarms::{
 use protocol::time::Readable;
 use serde::{Deserialize, Serialize};
 
-use super::{patients::NoVitalsReason, per_minute};
+use super::{
+    alarm_text::{acvpu, advice, what},
+    patients::NoVitalsReason,
+};
 use crate::{
     actor::Role,
     event::rfc3339,
     messages::Language,
-    news2::{Consciousness, Risk, Total},
+    news2::{Risk, Total},
     person::{Details, Person},
     text::{duration, prefixed},
     time,
@@ -138,6 +137,8 @@ pub enum Advice {
     Beats,
     Earlier,
     Unmeasured,
+    Late,
+    PartlyLate,
 }
 
 impl Advice {
@@ -152,10 +153,21 @@ impl Advice {
             _ => alarm.course.settling.then_some(Self::Settling),
         }
     }
+
+    /// The advice for a latched alarm that includes late readings.
+    pub(super) const fn late(alarm: &Alarm) -> Self {
+        if alarm.recurrences > 0 { Self::PartlyLate } else { Self::Late }
+    }
+
+    /// Adds this advice to an alarm's English text.
+    pub(super) fn add_to(self, text: &str) -> String {
+        let code = format!("alarm.{}", serde_json::json!(self).as_str().unwrap_or_default());
+        Language::English.get(&code).unwrap_or("{text}").replace("{text}", text)
+    }
 }
 
 impl AlarmCourse {
-    fn new(alarm: &Alarm) -> Self {
+    pub(super) fn new(alarm: &Alarm) -> Self {
         let is_late_episode =
             matches!(alarm.latch, Some(Latch::Late | Latch::Undated)) && alarm.recurrences == 0;
         let has_figures =
@@ -386,7 +398,7 @@ impl AlarmView {
             course,
         };
         view.course.advice = match Advice::of(&view) {
-            Some(Advice::Latched) if alarm.is_late => Some(Advice::Check),
+            Some(Advice::Latched) if alarm.is_late => Some(Advice::late(alarm)),
             advice => advice,
         };
         view
@@ -394,8 +406,7 @@ impl AlarmView {
 
     /// Adds a caveat to the alarm's text.
     pub fn qualify(&mut self, doubt: Advice) {
-        let code = format!("alarm.{}", serde_json::json!(doubt).as_str().unwrap_or_default());
-        let text = Language::English.get(&code).unwrap_or("{text}").replace("{text}", &self.text);
+        let text = doubt.add_to(&self.text);
         self.what = Some(std::mem::replace(&mut self.text, text));
         self.course.advice.get_or_insert(doubt);
     }
@@ -488,110 +499,5 @@ impl AlarmView {
             EscalationStage::Everybody {} => "asking all staff".into(),
             EscalationStage::Unanswered {} => "UNANSWERED".into(),
         })
-    }
-}
-
-fn format_level(value: Option<Level>, alarm: &Alarm) -> String {
-    match value {
-        None => "--".into(),
-        Some(value) if alarm.condition.sign() == Some(Sign::Temperature) => value.to_string(),
-        Some(value) => value.said(alarm.limit),
-    }
-}
-
-/// The current level of consciousness, or the worst one once the condition has ended.
-fn acvpu(alarm: &Alarm) -> String {
-    let value = if alarm.gone.is_some() { alarm.worst } else { alarm.value };
-    let level = Consciousness::ALL.iter().find(|(level, ..)| Some(Level::of(level.number().into())) == value);
-    format!("ACVPU {}", level.map_or('?', |(_, letter, _)| *letter))
-}
-
-fn what(alarm: &Alarm, device: Option<&str>, without: Option<NoVitalsReason>) -> String {
-    let is_over = alarm.state() == State::Latched && alarm.latch.is_none();
-    let value = format_level(alarm.worst.filter(|_| is_over).or(alarm.value), alarm);
-    let limit = alarm.limit.map_or_else(String::new, |limit| limit.to_string());
-    let prefix = device.map_or_else(String::new, |device| format!("{device}: "));
-    match alarm.condition {
-        Condition::DevicesDisagree if device.is_some() => {
-            format!("no heartbeat on {}, a pulse on another device", device.unwrap_or_default())
-        }
-        Condition::TooLow(sign) => format!("{} {value} < {limit}", alarm.label(sign, is_over)),
-        Condition::TooHigh(sign) => format!("{} {value} > {limit}", alarm.label(sign, is_over)),
-        Condition::Observed(sign) => {
-            let worst = alarm.worst.filter(|_| !is_over && alarm.worst != alarm.value);
-            let worst = worst.map(|worst| format!(", worst value {worst}")).unwrap_or_default();
-            format!("observed {} {value}: outside limits{worst}", sign.label())
-        }
-        Condition::NoData => match without {
-            Some(reason @ (NoVitalsReason::Disk | NoVitalsReason::ClockChanged)) => reason.sentence(None),
-            _ if alarm.recurrences > 0 => "unstable connection, no data".into(),
-            _ => "no data".into(),
-        },
-        Condition::DeviceAlarm => format!("{}: {}", alarm.condition.said(), alarm.relayed_names()),
-        Condition::Consciousness => format!("{} ({})", alarm.condition.said(), acvpu(alarm)),
-        Condition::WeightGain => format!("weight gain {} kg", alarm.value.map_or(0.0, Level::to_f64)),
-        Condition::Battery => format!("{prefix}battery {value} %"),
-        Condition::UnreadEmergency => format!("emergency broadcast not read by {value}: telephone them"),
-        Condition::Score => format!("NEWS2 {}", format_level(alarm.worst, alarm)),
-        Condition::DeviceOff if device.is_some() => format!("device {} offline", device.unwrap_or_default()),
-        Condition::Rhythm(_) => alarm.condition.said() + &per_minute(alarm.value.map(Level::to_f64)),
-        condition => prefix + &condition.said(),
-    }
-}
-
-/// The alarm's text with advice added, if any applies.
-fn advice(alarm: &Alarm, what: &str) -> Option<String> {
-    let value = format_level(alarm.value, alarm);
-    let over = match alarm.condition {
-        _ if alarm.latch == Some(Latch::WrongPatient) => return None,
-        _ if alarm.latch.is_some() => {
-            return (alarm.state() == State::Latched || alarm.gone.is_none())
-                .then(|| format!("{what}: check the patient"));
-        }
-        Condition::Score if alarm.state() != State::Latched => return Some(score(alarm, &value)),
-        // The end of an arrhythmia does not imply recovery: fibrillation can end in asystole.
-        Condition::Rhythm(_) if !alarm.is_ongoing() => {
-            return Some(format!("{what} ended: check the patient"));
-        }
-        _ if alarm.gone.is_none() && !alarm.is_ongoing() => {
-            return Some(format!("{what}, recovered for now"));
-        }
-        _ if alarm.state() != State::Latched => return None,
-        Condition::TooLow(sign) | Condition::TooHigh(sign) => {
-            let count = if alarm.is_late { AlarmCourse::new(alarm).suffix() } else { String::new() };
-            format!("{} was {}{count}", alarm.label(sign, true), format_level(alarm.worst, alarm))
-        }
-        _ if alarm.is_late => what.into(),
-        Condition::NoHeartbeat => "heartbeat returned".into(),
-        Condition::Help => "call for help cancelled".into(),
-        _ => format!("{what}, ended"),
-    };
-    Some(if alarm.is_late {
-        let partly = if alarm.recurrences > 0 { "partly " } else { "" };
-        format!("{over}, {partly}{}: check the patient", Latch::Late)
-    } else {
-        over + ": check soon"
-    })
-}
-
-/// The text of a NEWS2 alarm. The score and advice update immediately, but the priority rises only once the score is
-/// sustained or observed, and never falls. The text explains any difference.
-fn score(alarm: &Alarm, value: &str) -> String {
-    let worst = format_level(alarm.worst, alarm);
-    if let Some((_, now)) = alarm.better {
-        return format!("NEWS2 {}, was {worst}: clears if stable for 1 min", format_level(Some(now), alarm));
-    }
-    let risk = Total::of_alarm(alarm.value).risk();
-    let marked = match alarm.priority {
-        Priority::Low => Risk::LowMedium,
-        Priority::Medium => Risk::Medium,
-        Priority::High => Risk::High,
-    };
-    match risk.cmp(&marked) {
-        Ordering::Less if alarm.worst > alarm.value => {
-            format!("NEWS2 {value}, was {worst}: {}", risk.short())
-        }
-        Ordering::Less | Ordering::Equal => format!("NEWS2 {value}: {}", risk.short()),
-        Ordering::Greater => format!("NEWS2 {value}, rising: {}", risk.short()),
     }
 }

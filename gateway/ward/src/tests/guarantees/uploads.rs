@@ -24,7 +24,7 @@ async fn episode_inside_an_upload_asks_staff_to_check_the_patient() {
     scene.run(30, &with(SPO2, 70));
     scene.run(90, &normal());
     scene.reconnect(false);
-    assert_eq!([&scene.call()["state"], &scene.call()["advice"]], ["latched", "check"]);
+    assert_eq!([&scene.call()["state"], &scene.call()["advice"]], ["latched", "late"]);
 }
 
 #[tokio::test]
@@ -82,6 +82,7 @@ async fn relapse_during_an_outage_shares_one_alarm_with_its_live_readings() {
         scene.run(90, &normal());
         let text = format!("SpO2 was {} (2 times), partly reported late: check the patient", value.min(80));
         assert_eq!(scene.call()["text"], text, "{newest_first}");
+        assert_eq!(scene.call()["advice"], "partly_late");
     }
 }
 
@@ -95,6 +96,7 @@ async fn alarm_from_a_backlog_shows_its_value_as_past_after_a_recovery() {
     assert_eq!(scene.call()["text"], "SpO2 88 < 90");
     scene.run(30, &normal());
     assert_eq!(scene.call()["text"], "SpO2 was 87, reported late: check the patient");
+    assert_eq!(scene.call()["advice"], "late");
 }
 
 #[tokio::test]
