@@ -66,16 +66,12 @@ pub(super) fn advice(alarm: &Alarm, what: &str) -> Option<String> {
         _ if alarm.latch == Some(Latch::WrongPatient) => return None,
         _ if alarm.latch.is_some() => {
             return (alarm.state() == State::Latched || alarm.gone.is_none())
-                .then(|| format!("{what}: check the patient"));
+                .then(|| Advice::Check.add_to(what));
         }
         Condition::Score if alarm.state() != State::Latched => return Some(score(alarm, &value)),
         // The end of an arrhythmia does not imply recovery: fibrillation can end in asystole.
-        Condition::Rhythm(_) if !alarm.is_ongoing() => {
-            return Some(format!("{what} ended: check the patient"));
-        }
-        _ if alarm.gone.is_none() && !alarm.is_ongoing() => {
-            return Some(format!("{what}, recovered for now"));
-        }
+        Condition::Rhythm(_) if !alarm.is_ongoing() => return Some(Advice::Ended.add_to(what)),
+        _ if alarm.gone.is_none() && !alarm.is_ongoing() => return Some(Advice::Settling.add_to(what)),
         _ if alarm.state() != State::Latched => return None,
         Condition::TooLow(sign) | Condition::TooHigh(sign) => {
             let count = if alarm.is_late { AlarmCourse::new(alarm).suffix() } else { String::new() };
