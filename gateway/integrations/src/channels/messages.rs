@@ -138,15 +138,20 @@ pub(super) fn closed(
     owner: Option<&str>,
     successor: Option<u64>,
 ) -> Notification {
-    let about = about.map_or_else(|| format!("alarm {number}"), str::to_owned);
     let (state, text) = match (successor, owner) {
         (Some(other), _) if other != number => {
             ("Earlier", format!("The related alarm {other} is still open."))
         }
         (Some(_), _) => ("Earlier", format!("See the newer message for the status of alarm {number}.")),
+        // A restart forgets the alarm's patient, so another alarm may have replaced it.
+        (None, _) if about.is_none() => (
+            "Closed",
+            format!("Alarm {number} is no longer open after a gateway restart. Check the open alarms."),
+        ),
         (None, Some(owner)) => ("Resolved", format!("Alarm {number} was accepted by {owner}.")),
         (None, None) => ("Resolved", format!("Alarm {number} resolved.")),
     };
+    let about = about.map_or_else(|| format!("alarm {number}"), str::to_owned);
     Notification { title: format!("{state}: {about}"), text, ..Notification::default() }
 }
 

@@ -396,3 +396,14 @@ fn no_alarm_is_reported_as_resolved_during_an_arrest_or_while_its_condition_pers
         assert_eq!(update.text.contains("alarm 2 is still open"), is_open, "{update:?}");
     }
 }
+
+#[test]
+fn alarm_that_closed_before_a_restart_is_not_reported_as_resolved() {
+    let (mut notified, ann) = (Notified::default(), ann(true));
+    let [late, live] = [1, 2].map(|number| call(number, "high", &with("asked")));
+    sent(&mut notified, &[late], &ann, false);
+    let mut notified: Notified = serde_json::from_str(&json_of(&notified)).unwrap();
+    let update = &sent(&mut notified, &[live], &ann, false)[1];
+    assert_eq!(update.title, "Closed: alarm 1");
+    assert!(update.text.contains("Check the open alarms"), "{update:?}");
+}
