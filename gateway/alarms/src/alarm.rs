@@ -320,6 +320,16 @@ impl Alarm {
     pub fn is_called(&self) -> bool {
         self.priority >= Priority::Medium
     }
+
+    /// Notifies staff again because the condition has worsened, and raises the priority to at least `priority`.
+    pub(crate) fn worsen(&mut self, priority: Priority, now: Now) {
+        if self.is_called() {
+            self.call.renew(now);
+        } else {
+            self.call = Escalation::new(now);
+        }
+        self.priority = self.priority.max(priority);
+    }
 }
 
 /// An event in an alarm's history.

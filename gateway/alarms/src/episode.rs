@@ -152,8 +152,7 @@ impl Alarms {
         let has_deteriorated = alarm.was_accepted() && alarm.has_deteriorated(is_confirmed, taken);
         // Deterioration at low priority must not call staff again, even if the alarm had a higher priority earlier.
         if priority > alarm.priority || has_deteriorated && (priority > Priority::Low || !alarm.is_called()) {
-            alarm.priority = alarm.priority.max(priority);
-            alarm.call.renew(now);
+            alarm.worsen(priority, now);
             step = Some(Step::Worse {});
         }
         // Publish `began` for a reopened alarm, because external journal readers expect it after `ended`.

@@ -159,8 +159,11 @@ pub enum EscalationStage {
 /// The escalation of one alarm: who has been called, and who has accepted or declined.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Escalation {
-    /// When the alarm started waiting to be accepted.
+    /// When this escalation started.
     since: Moment,
+    /// When the alarm started waiting to be accepted, if this escalation continues an unanswered one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    waiting_since: Option<Moment>,
     /// When the current round of one-by-one calls started. Declining the alarm starts a new round.
     turn: Moment,
     /// The staff member who last declined the alarm. The round continues after them.
@@ -184,6 +187,7 @@ impl Escalation {
     pub(crate) const fn new(now: Now) -> Self {
         Self {
             since: Moment::of(now),
+            waiting_since: None,
             turn: Moment::of(now),
             last: None,
             is_for_all: false,
@@ -217,6 +221,10 @@ impl Escalation {
         (self.since.wall, &self.passed)
     }
 
+    fn first_call(&self) -> Moment {
+        self.waiting_since.unwrap_or(self.since)
+    }
+
     /// The current escalation stage. `on_duty` lists the patient's staff in calling order; `all` lists everyone who may
     /// accept alarms.
     #[must_use]
@@ -230,7 +238,7 @@ impl Escalation {
         if let Some(by) = &self.owner {
             return EscalationStage::Taken { by: by.clone() };
         }
-        let waited = u64::try_from(self.since.elapsed(now).as_millis()).unwrap_or(u64::MAX);
+        let waited = u64::try_from(self.first_call().elapsed(now).as_millis()).unwrap_or(u64::MAX);
         let has_passed = |name: &&String| self.passed.contains(*name);
         if waited >= times.nobody_ms || (!all.is_empty() && all.iter().all(|name| has_passed(&name))) {
             return EscalationStage::Unanswered {};
@@ -257,6 +265,7 @@ impl Escalation {
 
     pub(crate) fn accept(&mut self, name: &str, now: Now) {
         (self.owner, self.accepted, self.reminded) = (Some(name.to_owned()), Some(Moment::of(now)), None);
+        self.waiting_since = None;
     }
 
     /// Starts a reminder: asks the owner to accept the alarm again, then escalates to other staff.
@@ -266,7 +275,7 @@ impl Escalation {
 
     /// Deducts `pause`, the time for which the alarm was closed, from the escalation timers.
     pub(crate) fn postpone(&mut self, pause: Duration, now: Now) {
-        for moment in [&mut self.since, &mut self.turn] {
+        for moment in [&mut self.since, &mut self.turn].into_iter().chain(&mut self.waiting_since) {
             *moment = Moment::ago(now, moment.elapsed(now.mono).saturating_sub(pause));
         }
     }
@@ -281,9 +290,19 @@ impl Escalation {
         self.passed.insert(name.to_owned());
     }
 
-    /// Restarts the escalation. An unanswered alarm that has reached all staff continues to call all staff.
+    /// Restarts the round of calls, which notifies staff again.
     pub(crate) fn renew(&mut self, now: Now) {
-        *self = Self { is_for_all: self.is_for_all && self.owner.is_none(), ..Self::new(now) };
+        let earlier = std::mem::replace(self, Self::new(now));
+        self.continue_from(&earlier, now);
+    }
+
+    /// Takes over the waiting time of an unanswered escalation, so that replacing it does not move the deadlines.
+    pub(crate) fn continue_from(&mut self, earlier: &Self, now: Now) {
+        if earlier.owner.is_none() {
+            let starts = [self.first_call(), earlier.first_call()];
+            self.waiting_since = starts.into_iter().max_by_key(|start| start.elapsed(now.mono));
+            self.is_for_all |= earlier.is_for_all;
+        }
     }
 
     /// Restarts the escalation because the alarm's owner has not come. Other staff are called first.
@@ -294,6 +313,7 @@ impl Escalation {
     pub(crate) fn resume(&mut self, now: Now) {
         self.since.resume(now);
         self.turn.resume(now);
+        self.waiting_since.iter_mut().for_each(|since| since.resume(now));
         if self.owner.is_some() {
             // Earlier releases did not store the time of acceptance.
             self.accepted.get_or_insert(self.turn).resume(now);

@@ -74,8 +74,7 @@ impl Alarms {
         (alarm.value, alarm.sensor) = (alarm.worst, alarm.worst_sensor);
         let is_worse = found.priority > alarm.priority;
         if is_worse {
-            alarm.priority = found.priority;
-            alarm.call.renew(now);
+            alarm.worsen(found.priority, now);
         }
         if is_worse || before != stored(alarm) {
             self.changes.push(alarm.change(is_worse.then_some(Step::Worse {}), now));
@@ -115,20 +114,15 @@ impl Alarms {
         let Some(summary) = &self.summary(live).map(Key::of) else { return };
         let is_same =
             |late: &&Alarm| late.recurrences == 0 && late.gone.is_some_and(|gone| onset.wall <= gone.wall);
-        let late = self
-            .active
-            .get(summary)
-            .filter(is_same)
-            .map(|late| (late.began, late.worst, late.worst_sensor, late.priority));
+        let Some(late) = self.active.get(summary).filter(is_same).cloned() else { return };
         let unseen = self.active.get_mut(live).filter(|alarm| !alarm.was_accepted());
-        let Some(((began, worst, sensor, priority), alarm)) =
-            late.zip(unseen).filter(|((.., priority), alarm)| alarm.priority >= *priority)
-        else {
-            return;
-        };
-        let began = std::cmp::min_by_key(alarm.began, began, |moment| moment.wall);
+        let Some(alarm) = unseen.filter(|alarm| alarm.priority >= late.priority) else { return };
+        let began = std::cmp::min_by_key(alarm.began, late.began, |moment| moment.wall);
         (alarm.began, alarm.is_late) = (began, true);
-        alarm.note_worst(worst, priority, sensor);
+        alarm.note_worst(late.worst, late.priority, late.worst_sensor);
+        if late.is_called() {
+            alarm.call.continue_from(&late.call, now);
+        }
         self.changes.push(alarm.change(None, now));
         let merged = Step::Merged { into: alarm.number };
         self.changes.extend(self.active.get_mut(summary).map(|late| late.change(Some(merged), now)));

@@ -79,8 +79,8 @@ impl Alarms {
         alarm.worst = condition.worse(alarm.worst, found.value);
         alarm.value = alarm.worst;
         if found.priority > alarm.priority {
-            (alarm.priority, alarm.limit, step) = (found.priority, found.limit, Some(Step::Worse {}));
-            alarm.call.renew(now);
+            (alarm.limit, step) = (found.limit, Some(Step::Worse {}));
+            alarm.worsen(found.priority, now);
         }
         self.changes.push(alarm.change(step, now));
         self.break_silence(found.priority);

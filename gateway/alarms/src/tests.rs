@@ -55,6 +55,47 @@ fn latched_alarm_that_returns_keeps_its_escalation() {
 }
 
 #[test]
+fn worsening_does_not_postpone_the_call_to_all_staff() {
+    let (patient, times) = (patient(), EscalationTimes::default());
+    let staff = ["A", "B", "C", "D"].map(str::to_owned);
+    let asked = |who: &str| EscalationStage::Asked { who: who.into() };
+    let (all, unanswered) = (EscalationStage::Everybody {}, EscalationStage::Unanswered {});
+    let (waiting, fresh) = ([asked("A"), all.clone(), unanswered], [asked("A"), asked("A"), all]);
+    for (before, is_accepted, expected) in [
+        (Priority::Medium, false, &waiting),
+        (Priority::Medium, true, &fresh),
+        (Priority::Low, false, &fresh),
+    ] {
+        let mut alarms = Alarms::default();
+        alarms.find(Some(&patient), HEART, found(before), at(0));
+        if is_accepted {
+            alarms.take(1, "B", at(10)).unwrap();
+        }
+        alarms.find(Some(&patient), HEART, found(Priority::High), at(110));
+        let call = &alarms.iter().next().unwrap().call;
+        let mut restarted: Escalation = serde_json::from_value(serde_json::json!(call)).unwrap();
+        restarted.resume(at(110));
+        for call in [call, &restarted] {
+            let stages = [110, 120, 300].map(|second| call.standing(&staff, &staff, &times, at(second).mono));
+            assert_eq!(&stages, expected, "{before:?}, accepted: {is_accepted}");
+        }
+    }
+}
+
+#[test]
+fn merging_a_late_alarm_does_not_postpone_the_call_to_all_staff() {
+    let (mut alarms, patient) = (Alarms::default(), patient());
+    let staff = ["A", "B", "C", "D"].map(str::to_owned);
+    let episode = [0, 10].map(|second| Moment::of(at(second)));
+    alarms.report_late(&patient, HEART, Finding::of(Priority::High), episode, Latch::Late, at(10));
+    alarms.find(Some(&patient), HEART, found(Priority::High), at(110));
+    alarms.merge_late(&Key::live(Some(&patient), HEART), episode[0], at(110));
+    let [live] = &Vec::from_iter(alarms.iter())[..] else { panic!("not merged") };
+    let stage = live.call.standing(&staff, &staff, &EscalationTimes::default(), at(130).mono);
+    assert_eq!((live.number, stage), (2, EscalationStage::Everybody {}));
+}
+
+#[test]
 fn accepted_alarm_ends_with_its_condition() {
     let (mut alarms, patient) = (Alarms::default(), patient());
     alarms.find(Some(&patient), HEART, found(Priority::High), at(0));
