@@ -232,7 +232,7 @@ impl BedLabel {
             Condition::Help => "HELP".into(),
             condition => condition.said(),
         };
-        let terse = if alarm.course.settling { format!("earlier: {terse}") } else { terse };
+        let terse = if alarm.course.settling { format!("ended: {terse}") } else { terse };
         let is_answered = alarm.condition == Condition::Help && alarm.state == State::Ack;
         Self {
             owner: alarm.owner.clone(),
@@ -552,7 +552,7 @@ mod tests {
     #[test]
     fn abbreviated_alarm_says_that_its_condition_is_absent() {
         let mut alarm = crate::fixtures::alarm_fixture(Condition::TooLow(alarms::Sign::SpO2), "SpO2 86 < 90");
-        for (settling, terse) in [(false, "SpO2 low"), (true, "earlier: SpO2 low")] {
+        for (settling, terse) in [(false, "SpO2 low"), (true, "ended: SpO2 low")] {
             alarm.course.settling = settling;
             assert_eq!(BedLabel::of(&alarm, Duration::ZERO).terse, terse);
         }
