@@ -270,16 +270,20 @@ impl Alarms {
     pub(crate) fn finish(&mut self, key: &Key, step: Step, now: Now) {
         let Some(mut alarm) = self.active.remove(key) else { return };
         self.changes.push(alarm.change(Some(step), now));
-        self.remember(alarm, now);
+        self.keep_closed(alarm);
     }
 
-    /// Remembers a closed alarm. After a restart, call it for the most recent ones, oldest first.
+    /// Remembers a closed alarm after a restart. Call it for the most recent ones, oldest first.
     pub fn remember(&mut self, mut alarm: Alarm, now: Now) {
+        alarm.resume(now);
+        self.keep_closed(alarm);
+    }
+
+    fn keep_closed(&mut self, alarm: Alarm) {
         if alarm.condition == Condition::UnreadEmergency {
             self.overdue_broadcasts.insert(alarm.began.wall);
         }
         if alarm.condition.recurrence().is_some() || alarm.condition == Condition::NoHeartbeat {
-            alarm.resume(now);
             self.ended.insert(Key::of(&alarm), alarm);
         }
     }

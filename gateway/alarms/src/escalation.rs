@@ -221,7 +221,9 @@ impl Escalation {
         (self.since.wall, &self.passed)
     }
 
-    fn first_call(&self) -> Moment {
+    /// When the alarm started waiting to be accepted. The deadlines count from this moment.
+    #[must_use]
+    pub fn first_call(&self) -> Moment {
         self.waiting_since.unwrap_or(self.since)
     }
 

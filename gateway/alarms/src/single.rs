@@ -103,9 +103,11 @@ impl Alarms {
             if moved.is_empty() {
                 continue;
             }
+            let call = alarm.call.clone();
             alarm.set_singles(kept, now);
             self.changes.push(alarm.change(None, now));
-            let new = self.alarm_of_singles(&key, Some(device), moved, now);
+            let mut new = self.alarm_of_singles(&key, Some(device), moved, now);
+            new.call.continue_from(&call, now);
             self.open(new, now);
         }
     }

@@ -1,6 +1,6 @@
 //! Tests of the alarm life cycle.
 
-use protocol::time::UnixMillis;
+use protocol::{id::DeviceId, time::UnixMillis};
 
 use super::*;
 
@@ -82,17 +82,43 @@ fn worsening_does_not_postpone_the_call_to_all_staff() {
     }
 }
 
+/// Whether each open alarm calls all staff at `now`.
+fn call_all_staff(alarms: &Alarms, now: Now) -> Vec<bool> {
+    let (staff, times) = (["A", "B", "C", "D", "E"].map(str::to_owned), EscalationTimes::default());
+    let stage = |alarm: &Alarm| alarm.call.standing(&staff, &staff, &times, now.mono);
+    alarms.iter().map(|alarm| stage(alarm) == EscalationStage::Everybody {}).collect()
+}
+
+#[test]
+fn splitting_an_alarm_does_not_postpone_the_call_to_all_staff() {
+    let (mut alarms, patient, device) = (Alarms::default(), patient(), DeviceId::from_random([1; 16]));
+    let low = Finding { device: Some(device), ..Finding::of(Priority::High) };
+    for now in [at(0), at(10)] {
+        alarms.report_single(&patient, Condition::TooLow(Sign::SpO2), low, Moment::of(now), now);
+    }
+    alarms.disown(&patient, device, &(at(0).wall..=at(5).wall), |_| false, at(110));
+    assert_eq!(call_all_staff(&alarms, at(120)), [true, true]);
+}
+
+#[test]
+fn reopened_alarm_keeps_its_waiting_time_after_the_clock_is_set_back() {
+    let (mut alarms, patient) = (Alarms::default(), patient());
+    let set_back = |second| Now { wall: at(second - 100).wall, ..at(second) };
+    let mut find = |finding, now| alarms.find(Some(&patient), Condition::NoData, finding, now);
+    find(found(Priority::Medium), at(0));
+    find(None, set_back(110));
+    find(found(Priority::Medium), set_back(120));
+    assert_eq!(call_all_staff(&alarms, set_back(130)), [true]);
+}
+
 #[test]
 fn merging_a_late_alarm_does_not_postpone_the_call_to_all_staff() {
     let (mut alarms, patient) = (Alarms::default(), patient());
-    let staff = ["A", "B", "C", "D"].map(str::to_owned);
     let episode = [0, 10].map(|second| Moment::of(at(second)));
     alarms.report_late(&patient, HEART, Finding::of(Priority::High), episode, Latch::Late, at(10));
     alarms.find(Some(&patient), HEART, found(Priority::High), at(110));
     alarms.merge_late(&Key::live(Some(&patient), HEART), episode[0], at(110));
-    let [live] = &Vec::from_iter(alarms.iter())[..] else { panic!("not merged") };
-    let stage = live.call.standing(&staff, &staff, &EscalationTimes::default(), at(130).mono);
-    assert_eq!((live.number, stage), (2, EscalationStage::Everybody {}));
+    assert_eq!(call_all_staff(&alarms, at(130)), [true]);
 }
 
 #[test]

@@ -78,7 +78,8 @@ impl Monitor {
     /// already escalated further.
     pub(crate) fn makes_call(&self, alarm: &Alarm) -> bool {
         let replaces = |leader: &Alarm| {
-            leader.call.so_far().0.0 < alarm.call.so_far().0.0 + ONE_EVENT_MS && self.includes(leader, alarm)
+            leader.call.first_call().wall.0 < alarm.call.first_call().wall.0 + ONE_EVENT_MS
+                && self.includes(leader, alarm)
         };
         alarm.is_called() && !self.of_same_patient(alarm).any(replaces)
     }

@@ -380,6 +380,19 @@ async fn one_call_names_and_accepts_a_whole_set() {
 }
 
 #[tokio::test]
+async fn worsening_alarm_is_not_absorbed_by_a_later_call() {
+    let mut scene = Scene::silent().await;
+    scene.ward.state().devices.register([BODY], MQTT_MONITOR);
+    for (systolic, diastolic, wait) in [(78, 60, 100), (72, 35, 10), (60, 35, 5)] {
+        scene.send(0, &cuff(systolic, diastolic));
+        scene.run(wait, &[]);
+    }
+    let calls = scene.ward.notifications().calls().unwrap();
+    let texts = Vec::from_iter(calls.iter().map(|call| call.alarm.text.as_str()));
+    assert!(texts.len() == 2 && texts[0].starts_with("SYS 60"), "{texts:?}");
+}
+
+#[tokio::test]
 async fn arrest_that_ends_just_before_the_reconnect_stays_urgent() {
     for newest_first in [false, true] {
         let mut scene = Scene::new().await;
