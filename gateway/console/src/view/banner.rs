@@ -102,14 +102,17 @@ fn banner_text(state: &State, alarm: &AlarmView, width: usize, now: Now) -> Stri
     let word = BedLabel::of_call(alarm, state.age(now));
     let with = state.escalation_label(alarm);
     let others = || state.calls.urgent().filter(|other| other.alarm != alarm.alarm);
-    let unanswered = others().filter(|other| other.call == Some(EscalationStage::Unanswered {})).count();
+    let is_unanswered = |alarm: &&AlarmView| alarm.call == Some(EscalationStage::Unanswered {});
+    let unanswered = others().filter(is_unanswered).count();
+    let more = others().next().map_or_else(String::new, |_| format!("; +{}", others().count()));
     let [long, short] = match (others().count(), unanswered) {
         (0, _) => [String::new(), String::new()],
-        (count, 0) => [format!(", and {count} more"), format!("; +{count}")],
+        (count, 0) => [format!(", and {count} more"), more.clone()],
         (count, _) => {
             [format!(", and {count} more: {unanswered} UNANSWERED"), format!("; +{unanswered} UNANSWERED")]
         }
     };
+    let shortest = if is_unanswered(&alarm) { format!(", UNANSWERED{more}") } else { short.clone() };
     let before = match &with {
         Some(with) if is_taken => format!(" {}: ", text::capitalise_first(with)),
         _ => format!(" {} ", priority_mark(alarm.priority)),
@@ -127,8 +130,8 @@ fn banner_text(state: &State, alarm: &AlarmView, width: usize, now: Now) -> Stri
         format!(": {}{whence}{with}{short}", word.with("")),
         format!(": {}{whence}{with}{short}", word.text),
         format!(": {}{with}{short}", word.text),
-        format!(": {}{short}", word.with("")),
-        format!(": {}{short}", word.text),
+        format!(": {}{shortest}", word.with("")),
+        format!(": {}{shortest}", word.text),
     ];
     let left = |what: &String| width.saturating_sub(columns(&before) + columns(what));
     let what = ways.iter().find(|what| left(what) >= columns(&who).min(LOCATION_WIDTH)).unwrap_or(&ways[7]);
@@ -142,7 +145,7 @@ fn banner_text(state: &State, alarm: &AlarmView, width: usize, now: Now) -> Stri
         None => truncate_name(&name, left),
     };
     let whole = format!("{before}{who}{what}");
-    if columns(&whole) <= width || short.is_empty() {
+    if columns(&whole) <= width || shortest.is_empty() {
         return cut(&whole, width);
     }
     // Never truncate the count of other alarms: shorten the alarm text, or use the count's shorter form.
@@ -150,7 +153,6 @@ fn banner_text(state: &State, alarm: &AlarmView, width: usize, now: Now) -> Stri
     let time = columns(&word.text).saturating_sub(columns(&alarm.text));
     let reserved = TEXT.max(time + columns(&alarm.condition.said()) + 1);
     let spare = width.saturating_sub(columns(&start) + columns(&word.text).min(reserved));
-    let counts = [short, format!("; +{}", others().count())];
-    let count = counts.into_iter().find(|count| count.len() <= spare).unwrap_or_default();
+    let count = [shortest, more].into_iter().find(|count| count.len() <= spare).unwrap_or_default();
     cut(&(start + &word.text), width - count.len()) + &count
 }

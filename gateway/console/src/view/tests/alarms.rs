@@ -410,6 +410,23 @@ fn abbreviated_observation_keeps_its_worst_value() {
 }
 
 #[test]
+fn shortened_banner_says_that_its_own_alarm_is_unanswered() {
+    for (count, end) in [(2, ", UNANSWERED; +1"), (1, ", UNANSWERED")] {
+        let mut ward = ward_with_alarms();
+        ward.calls.list.alarms.truncate(count);
+        for alarm in &mut ward.calls.list.alarms {
+            alarm.call = Some(::alarms::EscalationStage::Unanswered {});
+            alarm.text = "NO HEARTBEAT for 20 s, put on standby by Nurse A: check the patient".into();
+        }
+        for width in [70, 80] {
+            let screen = drawn(&mut ward, (width, 24), START);
+            let banner = screen.lines().nth(1).unwrap();
+            assert!(banner.contains("NO HEARTBEAT") && banner.ends_with(end), "{banner}");
+        }
+    }
+}
+
+#[test]
 fn banner_never_cuts_the_count_of_other_alarms() {
     let mut ward = ward_with_alarms();
     ward.calls.list.alarms[1].call = Some(::alarms::EscalationStage::Unanswered {});
