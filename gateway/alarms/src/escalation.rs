@@ -375,6 +375,18 @@ mod tests {
     }
 
     #[test]
+    fn renewed_escalation_deducts_a_pause_and_restarts_after_a_hand_back() {
+        let staff = ["A", "B", "C", "D", "E"];
+        let mut call = Escalation::new(at(0));
+        call.renew(at(100));
+        call.postpone(Duration::from_secs(50), at(150));
+        assert_eq!([169, 170].map(|second| with(&call, &staff, &staff, second)), ["A", "all"]);
+        call.accept("A", at(170));
+        call.pass("A", at(900));
+        assert_eq!(with(&call, &staff, &staff, 900), "B");
+    }
+
+    #[test]
     fn escalation_counts_gateway_downtime() {
         let call = Escalation::new(at(0));
         let kept = serde_json::to_string(&call).unwrap();
