@@ -35,6 +35,8 @@ pub(super) fn keys(state: &State, now: Now) -> Vec<(&'static str, &'static str)>
 const LOCATION_WIDTH: usize = 18;
 /// Minimum width reserved for the alarm text before the count of other alarms is added.
 const TEXT: usize = 25;
+/// The same for an unanswered alarm, whose status matters more than its details. It fits `NO HEARTBEAT…`.
+const UNANSWERED_TEXT: usize = 13;
 
 /// Draws the banner, and returns whether the key hints fitted.
 pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) -> bool {
@@ -151,7 +153,11 @@ fn banner_text(state: &State, alarm: &AlarmView, width: usize, now: Now) -> Stri
     // Never truncate the count of other alarms: shorten the alarm text, or use the count's shorter form.
     let start = format!("{before}{who}: ");
     let time = columns(&word.text).saturating_sub(columns(&alarm.text));
-    let reserved = TEXT.max(time + columns(&alarm.condition.said()) + 1);
+    let reserved = if is_unanswered(&alarm) {
+        time + UNANSWERED_TEXT
+    } else {
+        TEXT.max(time + columns(&alarm.condition.said()) + 1)
+    };
     let spare = width.saturating_sub(columns(&start) + columns(&word.text).min(reserved));
     let count = [shortest, more].into_iter().find(|count| count.len() <= spare).unwrap_or_default();
     cut(&(start + &word.text), width - count.len()) + &count

@@ -418,9 +418,9 @@ fn shortened_banner_says_that_its_own_alarm_is_unanswered() {
             alarm.call = Some(::alarms::EscalationStage::Unanswered {});
             alarm.text = "NO HEARTBEAT for 20 s, put on standby by Nurse A: check the patient".into();
         }
-        for width in [70, 80] {
+        for width in 50..=80 {
             let screen = drawn(&mut ward, (width, 24), START);
-            let banner = screen.lines().nth(1).unwrap();
+            let banner = screen.lines().nth(1).unwrap().trim_end();
             assert!(banner.contains("NO HEARTBEAT") && banner.ends_with(end), "{banner}");
         }
     }
