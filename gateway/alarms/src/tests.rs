@@ -113,12 +113,15 @@ fn reopened_alarm_keeps_its_waiting_time_after_the_clock_is_set_back() {
 
 #[test]
 fn merging_a_late_alarm_does_not_postpone_the_call_to_all_staff() {
-    let (mut alarms, patient) = (Alarms::default(), patient());
-    let episode = [0, 10].map(|second| Moment::of(at(second)));
-    alarms.report_late(&patient, HEART, Finding::of(Priority::High), episode, Latch::Late, at(10));
-    alarms.find(Some(&patient), HEART, found(Priority::High), at(110));
-    alarms.merge_late(&Key::live(Some(&patient), HEART), episode[0], at(110));
-    assert_eq!(call_all_staff(&alarms, at(130)), [true]);
+    // A low-priority alarm calls no staff, so it has no deadline to pass on.
+    for (late, is_due) in [(Priority::High, true), (Priority::Low, false)] {
+        let (mut alarms, patient) = (Alarms::default(), patient());
+        let episode = [0, 10].map(|second| Moment::of(at(second)));
+        alarms.report_late(&patient, HEART, Finding::of(late), episode, Latch::Late, at(10));
+        alarms.find(Some(&patient), HEART, found(Priority::High), at(110));
+        alarms.merge_late(&Key::live(Some(&patient), HEART), episode[0], at(110));
+        assert_eq!(call_all_staff(&alarms, at(130)), [is_due], "{late:?}");
+    }
 }
 
 #[test]
