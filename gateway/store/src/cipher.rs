@@ -172,11 +172,15 @@ pub fn rekey(path: &Path, present: &Key, next: &Key) -> Result<()> {
     pragma_key(&db, "rekey", next)
 }
 
-fn open(path: &Path, key: &Key, more: OpenFlags) -> Result<Connection> {
-    // SQLite reports itself initialised before SQLCipher is, so concurrent first connections could find no cipher.
-    // Open one alone first.
+/// Initialises SQLCipher. Call it before any other use of SQLite, in tests too: SQLite reports itself initialised before
+/// SQLCipher is, so a concurrent first connection could find no cipher.
+pub(crate) fn initialise() {
     static READY: Once = Once::new();
     READY.call_once(|| drop(Connection::open_in_memory()));
+}
+
+fn open(path: &Path, key: &Key, more: OpenFlags) -> Result<Connection> {
+    initialise();
     let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX | more;
     let db = Connection::open_with_flags(path, flags)?;
     // Disable SQLCipher's log, which would write over the console. Its failures are returned as errors anyway.
@@ -217,12 +221,14 @@ mod tests {
 
     #[test]
     fn migrations_are_valid() {
+        initialise();
         MIGRATIONS.validate().unwrap();
     }
 
     /// `.cargo/config.toml` disables the SQLite option that shares one page cache between connections.
     #[test]
     fn each_connection_has_its_own_page_cache() {
+        initialise();
         let sql = "SELECT sqlite_compileoption_used('ENABLE_MEMORY_MANAGEMENT')";
         assert!(
             !Connection::open_in_memory().unwrap().query_row(sql, [], |row| row.get::<_, bool>(0)).unwrap()
