@@ -174,13 +174,13 @@ pub fn rekey(path: &Path, present: &Key, next: &Key) -> Result<()> {
 
 /// Initialises SQLCipher. Call it before any other use of SQLite, in tests too: SQLite reports itself initialised before
 /// SQLCipher is, so a concurrent first connection could find no cipher.
-pub(crate) fn initialise() {
+pub fn initialise_sqlite() {
     static READY: Once = Once::new();
     READY.call_once(|| drop(Connection::open_in_memory()));
 }
 
 fn open(path: &Path, key: &Key, more: OpenFlags) -> Result<Connection> {
-    initialise();
+    initialise_sqlite();
     let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX | more;
     let db = Connection::open_with_flags(path, flags)?;
     // Disable SQLCipher's log, which would write over the console. Its failures are returned as errors anyway.
@@ -221,14 +221,14 @@ mod tests {
 
     #[test]
     fn migrations_are_valid() {
-        initialise();
+        initialise_sqlite();
         MIGRATIONS.validate().unwrap();
     }
 
     /// `.cargo/config.toml` disables the SQLite option that shares one page cache between connections.
     #[test]
     fn each_connection_has_its_own_page_cache() {
-        initialise();
+        initialise_sqlite();
         let sql = "SELECT sqlite_compileoption_used('ENABLE_MEMORY_MANAGEMENT')";
         assert!(
             !Connection::open_in_memory().unwrap().query_row(sql, [], |row| row.get::<_, bool>(0)).unwrap()

@@ -132,7 +132,7 @@ use self::{
 };
 pub use self::{
     check::Integrity,
-    cipher::{has_damaged_page, key_opens, rekey},
+    cipher::{has_damaged_page, initialise_sqlite, key_opens, rekey},
     error::StoreError,
     owner::OwnedStore,
     transaction::{ReadTx, WriteTx},

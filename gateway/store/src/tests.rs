@@ -143,7 +143,7 @@ async fn hold_placed_during_pruning_preserves_all_samples() {
 
 #[test]
 fn cost_of_a_packing_step_does_not_grow_with_the_recent_table() {
-    crate::cipher::initialise();
+    crate::initialise_sqlite();
     let steps = |rows: u32| {
         let db = Connection::open_in_memory().unwrap();
         db.execute("CREATE TABLE recent (cursor INTEGER PRIMARY KEY)", []).unwrap();

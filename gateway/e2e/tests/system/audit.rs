@@ -61,6 +61,7 @@ fn end(program: Program) {
 /// Stops the gateway and uses its database key to replace Ann with Bob in journal row `n`.
 fn tamper_with_row(ward: &mut Ward, n: u64) -> Connection {
     end(ward.take_gateway());
+    gateway_store::initialise_sqlite();
     let db = Connection::open(ward.folder().join("ward.db")).unwrap();
     let key = fs::read_to_string(ward.folder().join("database.key")).unwrap();
     db.execute_batch(&format!(

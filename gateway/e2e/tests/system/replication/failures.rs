@@ -95,6 +95,7 @@ fn writes_wait_for_the_replica_until_lag_is_reported() {
     second.program.kill();
 
     let folder = DataDir::open(&second.spot.path().join("gateway-D001")).unwrap();
+    gateway_store::initialise_sqlite();
     let db = rusqlite::Connection::open(folder.path().join(DATABASE)).unwrap();
     let key = hex::encode(keyfile::obtain(&folder).unwrap().key.expose());
     db.execute_batch(&format!("PRAGMA key = \"x'{key}'\"")).unwrap();
