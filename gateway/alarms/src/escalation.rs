@@ -222,9 +222,16 @@ impl Escalation {
     }
 
     /// When the alarm started waiting to be accepted. The deadlines count from this moment.
-    #[must_use]
-    pub fn first_call(&self) -> Moment {
+    fn first_call(&self) -> Moment {
         self.waiting_since.unwrap_or(self.since)
+    }
+
+    /// How much later than `other` the alarm started waiting. A change of the wall clock does not affect it.
+    #[must_use]
+    pub fn lag_behind(&self, other: &Self) -> Duration {
+        let (own, other) = (self.first_call(), other.first_call());
+        let now = own.at.max(other.at);
+        other.elapsed(now).saturating_sub(own.elapsed(now))
     }
 
     /// The current escalation stage. `on_duty` lists the patient's staff in calling order; `all` lists everyone who may
@@ -384,6 +391,12 @@ mod tests {
         call.accept("A", at(170));
         call.pass("A", at(900));
         assert_eq!(with(&call, &staff, &staff, 900), "B");
+    }
+
+    #[test]
+    fn lag_ignores_a_clock_that_was_set_back() {
+        let [first, second] = [at(0), Now { wall: at(10).wall, ..at(110) }].map(Escalation::new);
+        assert_eq!([second.lag_behind(&first), first.lag_behind(&second)], [110, 0].map(Duration::from_secs));
     }
 
     #[test]

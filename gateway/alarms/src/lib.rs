@@ -325,6 +325,13 @@ impl Alarms {
         }
     }
 
+    /// Lets an alarm continue the escalation of another alarm whose notification it replaces.
+    pub fn continue_escalation(&mut self, number: u64, replaced: &Escalation, now: Now) {
+        if let Ok(alarm) = self.numbered(number) {
+            alarm.call.continue_from(replaced, now);
+        }
+    }
+
     /// Advances every alarm's escalation and records stage changes. For `on_duty` and `all`, see [`Escalation::standing`].
     pub fn tick<'a>(
         &mut self,

@@ -35,7 +35,7 @@ pub(super) fn keys(state: &State, now: Now) -> Vec<(&'static str, &'static str)>
 const LOCATION_WIDTH: usize = 18;
 /// Minimum width reserved for the alarm text before the count of other alarms is added.
 const TEXT: usize = 25;
-/// The same for an unanswered alarm, whose status matters more than its details. It fits `NO HEARTBEAT…`.
+/// Minimum width reserved for an unanswered alarm's text, because its status matters more. It fits `NO HEARTBEAT…`.
 const UNANSWERED_TEXT: usize = 13;
 
 /// Draws the banner, and returns whether the key hints fitted.

@@ -232,6 +232,7 @@ impl Monitor {
             let on_duty = |patient: Option<&PatientId>| {
                 patient.and_then(|patient| own.get(patient)).unwrap_or(&ward).as_slice()
             };
+            self.escalate_groups(only, now);
             self.alarms.escalate(only, on_duty, &all, &self.times, now);
         }
         let changes = self.alarms.take_changes();

@@ -1,12 +1,12 @@
 //! Alarm grouping prevents alarm floods: related alarms share one notification to staff. Each retains its own priority
 //! and number; the most urgent lists the others, and a response to it applies to all.
 
-use std::{cmp::Reverse, collections::BTreeSet};
+use std::{cmp::Reverse, collections::BTreeSet, time::Duration};
 
 use alarms::{AcceptError, Alarm, Arrhythmia, Condition, EscalationStage, Priority, Sign};
 use gateway_model::view::AlarmView;
 use protocol::{
-    id::DeviceId,
+    id::{DeviceId, PatientId},
     time::{Now, UnixMillis},
 };
 
@@ -74,14 +74,31 @@ impl Monitor {
         self.of_same_patient(alarm).filter(|other| self.includes(alarm, other))
     }
 
-    /// Whether an alarm notifies staff separately. It is never merged into a later event's notification, because it has
-    /// already escalated further.
+    /// Whether the notification for `leader` replaces the one for `other`. A later event's notification never does,
+    /// because `other` has already escalated further.
+    fn replaces(&self, leader: &Alarm, other: &Alarm) -> bool {
+        leader.call.lag_behind(&other.call) < Duration::from_millis(ONE_EVENT_MS)
+            && self.includes(leader, other)
+    }
+
+    /// Whether an alarm notifies staff separately.
     pub(crate) fn makes_call(&self, alarm: &Alarm) -> bool {
-        let replaces = |leader: &Alarm| {
-            leader.call.first_call().wall.0 < alarm.call.first_call().wall.0 + ONE_EVENT_MS
-                && self.includes(leader, alarm)
-        };
-        alarm.is_called() && !self.of_same_patient(alarm).any(replaces)
+        alarm.is_called() && !self.of_same_patient(alarm).any(|leader| self.replaces(leader, alarm))
+    }
+
+    /// Advances each notification to the escalation stage of those that it replaces, so that grouping delays no call.
+    /// Covers one patient if `only` is given.
+    pub(super) fn escalate_groups(&mut self, only: Option<&PatientId>, now: Now) {
+        let alarms: Vec<_> =
+            only.map_or_else(|| self.alarms.iter().collect(), |patient| self.alarms.of(patient).collect());
+        let mut replaced = Vec::new();
+        for leader in alarms {
+            let others = self.of_same_patient(leader).filter(|other| self.replaces(leader, other));
+            replaced.extend(others.map(|other| (leader.number, other.call.clone())));
+        }
+        for (leader, call) in &replaced {
+            self.alarms.continue_escalation(*leader, call, now);
+        }
     }
 
     /// Builds an alarm's view, with the `included` related alarms appended to its text.

@@ -3,6 +3,7 @@
 
 mod connections;
 mod consciousness;
+mod grouping;
 mod home;
 mod news2;
 mod observed;

@@ -356,43 +356,6 @@ async fn link_down_for_20_of_25_seconds_raises_an_alarm() {
 }
 
 #[tokio::test]
-async fn one_call_names_and_accepts_a_whole_set() {
-    for is_typed in [false, true] {
-        let mut scene = Scene::silent().await;
-        scene.ward.state().devices.register([BODY], MQTT_MONITOR);
-        if is_typed {
-            scene.observe(json!({"pulse": 160, "spo2": 70})).await;
-        } else {
-            scene.send(0, &[cuff(60, 30), vec![HR.measured(160, 0), SPO2.measured(70, 0)]].concat());
-        }
-        scene.run(10, &[]);
-        assert_eq!(scene.call()["priority"], "high");
-        let [phoned] = &scene.ward.notifications().calls().unwrap()[..] else {
-            panic!("{:?}", scene.alarms())
-        };
-        assert!(phoned.alarm.text.contains("HR 160") && phoned.alarm.text.contains("SpO2 70"), "{phoned:?}");
-        let low_oxygen = scene.alarms().into_iter().find(|alarm| alarm["sign"] == "SpO2").unwrap();
-        assert_eq!(low_oxygen["priority"], "high");
-        scene.accept("A");
-        scene.run(10, &[]);
-        scene.assert_quiet();
-    }
-}
-
-#[tokio::test]
-async fn worsening_alarm_is_not_absorbed_by_a_later_call() {
-    let mut scene = Scene::silent().await;
-    scene.ward.state().devices.register([BODY], MQTT_MONITOR);
-    for (systolic, diastolic, wait) in [(78, 60, 100), (72, 35, 10), (60, 35, 5)] {
-        scene.send(0, &cuff(systolic, diastolic));
-        scene.run(wait, &[]);
-    }
-    let calls = scene.ward.notifications().calls().unwrap();
-    let texts = Vec::from_iter(calls.iter().map(|call| call.alarm.text.as_str()));
-    assert!(texts.len() == 2 && texts[0].starts_with("SYS 60"), "{texts:?}");
-}
-
-#[tokio::test]
 async fn arrest_that_ends_just_before_the_reconnect_stays_urgent() {
     for newest_first in [false, true] {
         let mut scene = Scene::new().await;
