@@ -81,9 +81,11 @@ impl Monitor {
             && self.includes(leader, other)
     }
 
-    /// Whether an alarm notifies staff separately.
+    /// Whether an alarm notifies staff separately. Only a notification that is itself sent can replace this one.
     pub(crate) fn makes_call(&self, alarm: &Alarm) -> bool {
-        alarm.is_called() && !self.of_same_patient(alarm).any(|leader| self.replaces(leader, alarm))
+        let leaders = self.of_same_patient(alarm).filter(|leader| self.replaces(leader, alarm));
+        alarm.is_called()
+            && leaders.max_by_key(|leader| rank(leader)).is_none_or(|leader| !self.makes_call(leader))
     }
 
     /// Advances each notification to the escalation stage of those that it replaces, so that grouping delays no call.

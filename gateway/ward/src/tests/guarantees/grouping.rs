@@ -1,6 +1,7 @@
 //! Related alarms share one notification, and grouping never delays their escalation.
 
 use ::alarms::EscalationStage;
+use protocol::home::Field;
 use serde_json::json;
 
 use super::*;
@@ -67,5 +68,19 @@ async fn grouping_does_not_delay_the_escalation_of_an_earlier_alarm() {
             let stages = Vec::from_iter(calls.into_iter().flat_map(|call| call.alarm.call));
             assert_eq!(stages, [expected], "{later:?} after {second} s");
         }
+    }
+}
+
+#[tokio::test]
+async fn every_reading_of_a_slow_series_reaches_the_phones() {
+    let mut scene = Scene::new().await;
+    for reading in [(Field::Pulse, 160), (Field::Spo2, 70), (Field::Temperature, 41)] {
+        scene.measure(0, &[reading]).await;
+        scene.skip(20);
+    }
+    let calls = scene.ward.notifications().calls().unwrap();
+    let texts = Vec::from_iter(calls.iter().map(|call| call.alarm.text.as_str()));
+    for value in ["HR 160", "SpO2 70", "TEMP 41"] {
+        assert!(texts.iter().any(|text| text.contains(value)), "{value}: {texts:?}");
     }
 }
