@@ -171,6 +171,9 @@ pub struct Escalation {
     /// Whether all staff have been called. The call then no longer narrows to one person.
     #[serde(default)]
     is_for_all: bool,
+    /// Whether the alarm has become unanswered. It then stays so until it is accepted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_unanswered: bool,
     /// The staff member who accepted the alarm.
     owner: Option<String>,
     /// The staff members who have declined the alarm.
@@ -191,6 +194,7 @@ impl Escalation {
             turn: Moment::of(now),
             last: None,
             is_for_all: false,
+            is_unanswered: false,
             owner: None,
             passed: BTreeSet::new(),
             accepted: None,
@@ -249,7 +253,8 @@ impl Escalation {
         }
         let waited = u64::try_from(self.first_call().elapsed(now).as_millis()).unwrap_or(u64::MAX);
         let has_passed = |name: &&String| self.passed.contains(*name);
-        if waited >= times.nobody_ms || (!all.is_empty() && all.iter().all(|name| has_passed(&name))) {
+        let all_declined = !all.is_empty() && all.iter().all(|name| has_passed(&name));
+        if self.is_unanswered || all_declined || waited >= times.nobody_ms {
             return EscalationStage::Unanswered {};
         }
         // A staff member who does not respond in time is skipped, but can still accept the alarm.
@@ -267,14 +272,15 @@ impl Escalation {
         }
     }
 
-    /// Records a published stage, so that a call that has reached all staff stays with all staff.
+    /// Records a published stage, so that a call that has reached all staff never returns to an earlier stage.
     pub(crate) fn record_stage(&mut self, standing: &EscalationStage) {
-        self.is_for_all |= matches!(standing, EscalationStage::Everybody {} | EscalationStage::Unanswered {});
+        self.is_unanswered |= *standing == EscalationStage::Unanswered {};
+        self.is_for_all |= self.is_unanswered || *standing == EscalationStage::Everybody {};
     }
 
     pub(crate) fn accept(&mut self, name: &str, now: Now) {
         (self.owner, self.accepted, self.reminded) = (Some(name.to_owned()), Some(Moment::of(now)), None);
-        self.waiting_since = None;
+        (self.waiting_since, self.is_unanswered) = (None, false);
     }
 
     /// Starts a reminder: asks the owner to accept the alarm again, then escalates to other staff.
@@ -311,6 +317,7 @@ impl Escalation {
             let starts = [self.first_call(), earlier.first_call()];
             self.waiting_since = starts.into_iter().max_by_key(|start| start.elapsed(now.mono));
             self.is_for_all |= earlier.is_for_all;
+            self.is_unanswered |= earlier.is_unanswered;
         }
     }
 
@@ -391,6 +398,19 @@ mod tests {
         call.accept("A", at(170));
         call.pass("A", at(900));
         assert_eq!(with(&call, &staff, &staff, 900), "B");
+    }
+
+    #[test]
+    fn alarm_that_all_declined_stays_unanswered_when_it_worsens() {
+        let staff = ["A", "B"];
+        let mut call = Escalation::new(at(0));
+        staff.iter().for_each(|name| call.pass(name, at(5)));
+        call.record_stage(&call.standing(&[], &names(&staff), &EscalationTimes::default(), at(5).mono));
+        call.renew(at(20));
+        assert_eq!(with(&call, &staff, &staff, 20), "nobody");
+        call.accept("A", at(30));
+        call.pass("A", at(40));
+        assert_eq!(with(&call, &staff, &staff, 40), "B");
     }
 
     #[test]
