@@ -172,6 +172,8 @@ async fn clock_skew_is_reported_and_alerts_still_arrive() {
         }
         let id = ward.raise("Fire", None).await;
         assert_eq!(patient.next_alert().await.id, id);
+        // Without the receipt, the gateway would send this alert again in the next session.
+        ward.until_receipt(id, Stage::Decrypted).await;
         patient.stop().await;
         ward.skew(0);
     }
