@@ -327,8 +327,13 @@ impl Alarms {
 
     /// Lets an alarm continue the escalation of another alarm whose notification it replaces.
     pub fn continue_escalation(&mut self, number: u64, replaced: &Escalation, now: Now) {
-        if let Ok(alarm) = self.numbered(number) {
-            alarm.call.continue_from(replaced, now);
+        let Ok(alarm) = self.numbered(number) else { return };
+        let before = alarm.call.clone();
+        alarm.call.continue_from(replaced, now);
+        if !before.lag_behind(&alarm.call).is_zero() {
+            // Store the earlier deadlines, because the other alarm may close before a restart.
+            let change = alarm.change(None, now);
+            self.changes.push(change);
         }
     }
 
@@ -357,10 +362,10 @@ impl Alarms {
         let alarms = alarms.take_while(|alarm| only.is_none() || alarm.patient.as_ref() == only);
         for alarm in alarms.filter(|alarm| alarm.is_called()) {
             let standing = alarm.call.standing(on_duty(alarm.patient.as_ref()), all, times, now.mono);
+            alarm.call.record_stage(&standing);
             if alarm.told.as_ref() != Some(&standing) {
                 is_unanswered |= standing == EscalationStage::Unanswered {};
                 alarm.told = Some(standing.clone());
-                alarm.call.record_stage(&standing);
                 self.changes.push(alarm.change(Some(Step::Call { standing }), now));
             }
         }

@@ -90,6 +90,34 @@ fn call_all_staff(alarms: &Alarms, now: Now) -> Vec<bool> {
 }
 
 #[test]
+fn inherited_deadline_is_stored_once() {
+    let mut alarms = Alarms::default();
+    alarms.find(Some(&patient()), HEART, found(Priority::High), at(25));
+    alarms.take_changes();
+    for second in 25..30 {
+        alarms.continue_escalation(1, &Escalation::new(at(0)), at(second));
+    }
+    let stored = Vec::from_iter(alarms.take_changes().into_iter().map(|change| change.alarm));
+    assert_eq!(stored.len(), 1);
+    assert_eq!(call_all_staff(&Alarms::resumed(stored, 1, at(30)), at(120)), [true]);
+}
+
+/// Earlier releases stored the stage only as `told`.
+#[test]
+fn unanswered_alarm_of_an_earlier_release_stays_unanswered_when_it_worsens() {
+    let (mut alarms, staff, times) = (Alarms::default(), ["A".to_owned()], EscalationTimes::default());
+    alarms.find(Some(&patient()), HEART, found(Priority::Medium), at(0));
+    let declined = alarms.pass(1, "A", at(5)).unwrap();
+    let unanswered = Some(EscalationStage::Unanswered {});
+    let mut alarms = Alarms::resumed(vec![Alarm { told: unanswered.clone(), ..declined }], 1, at(10));
+    for priority in [Priority::Medium, Priority::High] {
+        alarms.find(Some(&patient()), HEART, found(priority), at(20));
+        alarms.tick(|_| &staff, &staff, &times, at(20));
+    }
+    assert_eq!(alarms.iter().next().unwrap().told, unanswered);
+}
+
+#[test]
 fn splitting_an_alarm_does_not_postpone_the_call_to_all_staff() {
     let (mut alarms, patient, device) = (Alarms::default(), patient(), DeviceId::from_random([1; 16]));
     let low = Finding { device: Some(device), ..Finding::of(Priority::High) };
