@@ -94,7 +94,7 @@ impl Monitor {
         let alarms: Vec<_> =
             only.map_or_else(|| self.alarms.iter().collect(), |patient| self.alarms.of(patient).collect());
         let mut replaced = Vec::new();
-        for leader in alarms {
+        for leader in alarms.into_iter().filter(|alarm| self.makes_call(alarm)) {
             let others = self.of_same_patient(leader).filter(|other| self.replaces(leader, other));
             replaced.extend(others.map(|other| (leader.number, other.call.clone())));
         }

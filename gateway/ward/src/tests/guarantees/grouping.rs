@@ -71,13 +71,33 @@ async fn grouping_does_not_delay_the_escalation_of_an_earlier_alarm() {
     }
 }
 
-#[tokio::test]
-async fn every_reading_of_a_slow_series_reaches_the_phones() {
+/// Three abnormal home readings, 20 s apart. The first notification replaces the second, and the third is separate.
+async fn slow_series() -> Scene {
     let mut scene = Scene::new().await;
     for reading in [(Field::Pulse, 160), (Field::Spo2, 70), (Field::Temperature, 41)] {
         scene.measure(0, &[reading]).await;
         scene.skip(20);
     }
+    scene
+}
+
+#[tokio::test]
+async fn declining_a_separate_notification_does_not_mark_the_group_as_unanswered() {
+    let mut scene = slow_series().await;
+    let calls = |scene: &Scene| scene.ward.notifications().calls().unwrap();
+    let last = calls(&scene).iter().map(|call| call.alarm.alarm).max().unwrap();
+    for name in ["A", "B"] {
+        scene.ward.with_monitor(|monitor, _, now| monitor.pass(last, name, now)).unwrap();
+    }
+    scene.run(5, &[]);
+    let unanswered =
+        calls(&scene).into_iter().filter(|call| call.alarm.call == Some(EscalationStage::Unanswered {}));
+    assert_eq!(Vec::from_iter(unanswered.map(|call| call.alarm.alarm)), [last]);
+}
+
+#[tokio::test]
+async fn every_reading_of_a_slow_series_reaches_the_phones() {
+    let scene = slow_series().await;
     let calls = scene.ward.notifications().calls().unwrap();
     let texts = Vec::from_iter(calls.iter().map(|call| call.alarm.text.as_str()));
     for value in ["HR 160", "SpO2 70", "TEMP 41"] {
