@@ -83,7 +83,8 @@ async fn scanned((device, _): &Device) -> Target {
 impl Harness {
     async fn new() -> Self {
         let folder = TempDir::new().unwrap();
-        let config = Config { code_lifetime: 5 * MINUTE, ..mock_config(&folder).unwrap() };
+        let wearable_listen = prerequisites::own_address();
+        let config = Config { code_lifetime: 5 * MINUTE, wearable_listen, ..mock_config(&folder).unwrap() };
         Self::start(config, folder, Box::leak(Box::default())).await
     }
 

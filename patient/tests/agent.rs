@@ -290,7 +290,7 @@ async fn names_and_device_status_are_available_offline() {
     assert_eq!(patient.next("vitals", own).await, vitals());
     patient.next_disconnect().await;
     patient.stop().await;
-    let closed = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+    let closed = TcpListener::bind(prerequisites::own_address()).await.unwrap().local_addr().unwrap();
     let mut again = Patient::start(config(None), &folder, closed);
     assert_eq!(again.next("names", names_of).await, names());
     again.next("the device", |event| matches!(event, AgentEvent::Worn(true)).then_some(())).await;
@@ -455,7 +455,7 @@ async fn reconnects_after_shutdown_but_not_after_doctor_disconnect() {
 async fn pairing_retries_while_gateway_is_unreachable() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
-    let closed = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+    let closed = TcpListener::bind(prerequisites::own_address()).await.unwrap().local_addr().unwrap();
     let mut patient = Patient::start(config(Some(ward.code_for("P001").await)), &folder, closed);
     let waiting = |event: &AgentEvent| match event {
         AgentEvent::Waiting { reason, .. } => Some(reason.clone()),

@@ -262,7 +262,7 @@ mod tests {
     }
 
     async fn buggy_port() -> (Port, SocketAddr) {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = TcpListener::bind(prerequisites::own_address()).await.unwrap();
         let address = listener.local_addr().unwrap();
         let tls = ServerConfig::builder().with_no_client_auth().with_cert_resolver(Arc::new(Buggy));
         (Port { listener, kind: ClientKind::Patient, tls: Some(Arc::new(tls)) }, address)
@@ -282,7 +282,7 @@ mod tests {
         let (folder, (_closing, closed)) = (tempfile::tempdir().unwrap(), watch::channel(false));
         let (port, old) = buggy_port().await;
         let (mover, _serving) = serve(port, context(&ward(folder.path()), false), closed);
-        let taken = TcpListener::bind("127.0.0.2:0").await.unwrap();
+        let taken = TcpListener::bind(prerequisites::own_address()).await.unwrap();
         let new = taken.local_addr().unwrap();
         assert_eq!(mover.to(new).await.unwrap_err().kind(), io::ErrorKind::AddrInUse);
         TcpStream::connect(old).await.unwrap();

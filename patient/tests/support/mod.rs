@@ -373,7 +373,7 @@ pub(crate) fn vitals() -> OwnVitals {
 /// Starts a stub gateway that logs P001 in, sends names and vital signs, and disconnects at once, using each of
 /// `reasons` in turn.
 pub(crate) async fn disconnecting_gateway(ward: &Ward, reasons: &'static [DisconnectReason]) -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let listener = TcpListener::bind(prerequisites::own_address()).await.unwrap();
     let address = listener.local_addr().unwrap();
     let (ward, acceptor) = (ward.clone(), ward.tls.acceptor());
     tokio::spawn(async move {

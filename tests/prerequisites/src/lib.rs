@@ -1,14 +1,16 @@
-//! Finds the optional software and data that tests need. Each function records a skip if its prerequisite is missing, and
-//! `cargo test --workspace` ends with a summary of them.
+//! Finds the optional software and data that tests need, and gives each test its own loopback address. A missing
+//! prerequisite is recorded as a skip, and `cargo test --workspace` ends with a summary of the skips.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     env,
     fs::{self, OpenOptions},
     io::{self, Write},
+    net::SocketAddr,
     os::unix::process::parent_id,
     path::{Path, PathBuf},
     process::Command,
+    sync::atomic::{AtomicU8, Ordering},
     thread,
 };
 
@@ -17,6 +19,14 @@ const PYTHON_PACKAGES: &str =
     "Python packages: pip install -r .ci/requirements.txt (VITALWARD_PYTHON selects the interpreter)";
 /// The prerequisite of tests that create a private network.
 pub const NETWORK_NAMESPACES: &str = "network namespaces: apt install iproute2 nftables, and run as root";
+
+/// Returns port 0 at a loopback address that no other test uses. Unlike on 127.0.0.1, a port that the test closes there
+/// stays free, for example while its gateway restarts.
+pub fn own_address() -> SocketAddr {
+    static NEXT: AtomicU8 = AtomicU8::new(1);
+    let [.., high, low] = std::process::id().to_be_bytes();
+    ([127, high.max(1), low, NEXT.fetch_add(1, Ordering::SeqCst)], 0).into()
+}
 
 /// Records that the current test omits some or all of its checks. `needs` names what is missing, and how to get it.
 ///

@@ -4,10 +4,7 @@ use std::{
     net::SocketAddr,
     path::{Path, PathBuf},
     process::Command,
-    sync::{
-        Arc,
-        atomic::{AtomicU8, Ordering},
-    },
+    sync::Arc,
 };
 
 use serde_json::{Value, json};
@@ -17,13 +14,6 @@ use super::{
     AdjustableClock, Disk, ProgramOutput,
     program::{Program, path_of},
 };
-
-/// Returns an address in 127.0.0.0/8 that no other test uses, so that a gateway's ports stay free while it restarts.
-fn own_address() -> String {
-    static NEXT: AtomicU8 = AtomicU8::new(1);
-    let [.., high, low] = std::process::id().to_be_bytes();
-    format!("127.{}.{low}.{}", high.max(1), NEXT.fetch_add(1, Ordering::SeqCst))
-}
 
 /// A simulated computer: a temporary home directory, optionally with an adjustable clock and a fault-injecting disk.
 #[derive(Debug, Clone)]
@@ -110,7 +100,7 @@ impl Ward {
 
     /// Starts a gateway through a wrapper command, such as `prlimit --nofile=1024`.
     pub(crate) fn launched(spot: TestHost, launcher: &[&str], options: &[&str]) -> Self {
-        let any = format!("{}:0", own_address());
+        let any = prerequisites::own_address().to_string();
         let words = |words: &[&str]| words.iter().map(ToString::to_string).collect();
         let mut ward = Self {
             spot,
