@@ -10,7 +10,7 @@ use std::{
     os::unix::process::parent_id,
     path::{Path, PathBuf},
     process::Command,
-    sync::atomic::{AtomicU8, Ordering},
+    sync::atomic::{AtomicU16, Ordering},
     thread,
 };
 
@@ -20,12 +20,13 @@ const PYTHON_PACKAGES: &str =
 /// The prerequisite of tests that create a private network.
 pub const NETWORK_NAMESPACES: &str = "network namespaces: apt install iproute2 nftables, and run as root";
 
-/// Returns port 0 at a loopback address that no other test uses. Unlike on 127.0.0.1, a port that the test closes there
-/// stays free, for example while its gateway restarts.
+/// Returns port 0 at a new loopback address. Concurrent tests that use 127.0.0.1 cannot take a port that the test closes
+/// there, for example while its gateway restarts.
 pub fn own_address() -> SocketAddr {
-    static NEXT: AtomicU8 = AtomicU8::new(1);
-    let [.., high, low] = std::process::id().to_be_bytes();
-    ([127, high.max(1), low, NEXT.fetch_add(1, Ordering::SeqCst)], 0).into()
+    static NEXT: AtomicU16 = AtomicU16::new(1);
+    let [.., process] = std::process::id().to_be_bytes();
+    let [high, low] = NEXT.fetch_add(1, Ordering::SeqCst).to_be_bytes();
+    ([127, process.max(1), high, low], 0).into()
 }
 
 /// Records that the current test omits some or all of its checks. `needs` names what is missing, and how to get it.

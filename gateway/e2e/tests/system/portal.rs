@@ -248,7 +248,7 @@ fn behind_a_proxy_the_public_origin_and_forwarded_address_count() {
 
 #[test]
 fn chosen_port_is_kept_for_the_next_start() {
-    let mut ward = Ward::open_with(&["--portal", "127.0.0.1:0"]);
+    let mut ward = Ward::open_with(&["--portal", &prerequisites::own_address().to_string()]);
     let url = ward.cli_json(&["status"])["portal"].clone();
     ward.take_gateway().kill();
     let again = ward.spot.start("gateway", &["--headless"]);

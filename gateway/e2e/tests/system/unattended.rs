@@ -99,7 +99,8 @@ fn gateway_survives_closed_terminal_and_failed_reconfigure() {
         let answers = std::iter::repeat_with(run_status).take(4_000).filter(|output| output.code == Some(0));
         answers.map(|output| output.json().clone()).find(is_meant).expect("the gateway answers")
     };
-    let mut first = window(&spot, "--id D001 --listen 127.0.0.1:0 --wearable-listen 127.0.0.1:0");
+    let any = prerequisites::own_address();
+    let mut first = window(&spot, &format!("--id D001 --listen {any} --wearable-listen {any}"));
     let begun = status(&|_| true);
     first.kill().unwrap();
     first.wait().unwrap();
@@ -174,7 +175,8 @@ fn service_restarts_after_a_signal_but_not_after_stop() {
         run("bash", &["-c", &format!("until {done}; do sleep 0.1; done")]).assert_exit(0, &[]);
     };
     let unit = "vitalward-gateway-D001";
-    let own = ["--id", "D001", "--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0"];
+    let any = prerequisites::own_address().to_string();
+    let own = ["--id", "D001", "--listen", &any, "--wearable-listen", &any];
     let installed = run("gateway", &[&["install", "--user", "--json"], &own[..]].concat());
     installed.assert_exit(0, &[]);
     assert_eq!(installed.json()["service"], unit);

@@ -60,7 +60,10 @@ impl Replica {
 
     /// Starts a replica in sync with `ward`, which uses its own addresses on failover.
     fn beside(ward: &Ward) -> Self {
-        let second = Self::waiting(TestHost::new(), ["127.0.0.1:0"; 2]);
+        let second = Self::waiting(
+            TestHost::new(),
+            [&prerequisites::own_address().to_string(); 2].map(String::as_str),
+        );
         second.add_to(&ward.spot, ward.gateway());
         second
     }
