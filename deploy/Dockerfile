@@ -1,4 +1,4 @@
-FROM rust:1.95.0-bookworm AS build
+FROM rust:1.100.1-bookworm AS build
 WORKDIR /source
 COPY . .
 RUN cargo build --release --locked
@@ -10,7 +10,7 @@ COPY deploy/ward /usr/local/bin/
 USER vitalward
 ENV VITALWARD_HOME=/data
 
-FROM node:22-bookworm-slim AS board
+FROM node:26-bookworm-slim AS board
 USER node
 WORKDIR /home/node
 COPY --chown=node deploy/board/ ./

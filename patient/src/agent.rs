@@ -17,7 +17,7 @@ mod pairing;
 mod provisioned;
 mod reports;
 
-use std::{convert::Infallible, future::pending, time::Duration};
+use std::{future::pending, time::Duration};
 
 use host::Clock;
 pub use patient_core::{AlertNotice, HelpCallStatus};
@@ -184,7 +184,7 @@ impl Agent {
         &mut self,
         provisioned: Option<VerifiedCredentials>,
         predecessor: &mut Option<Client>,
-    ) -> Result<Infallible, Halt> {
+    ) -> Result<!, Halt> {
         let (loaded, begun) = if let Some(passed) = provisioned {
             (self.activate_credentials(passed.0).await?, Some(passed.1))
         } else {
@@ -207,11 +207,7 @@ impl Agent {
     }
 
     /// Runs the client's errands, and serves it between them. A login that has `begun` stands in for the first dial.
-    async fn run_client(
-        &mut self,
-        member: &mut PairedClient,
-        begun: Option<Login>,
-    ) -> Result<Infallible, Halt> {
+    async fn run_client(&mut self, member: &mut PairedClient, begun: Option<Login>) -> Result<!, Halt> {
         self.carry_out_effects(member).await?;
         self.start_conversation_worker(member);
         if let Err(error) = member.store.writable() {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use host::plain::local;
+use host::plain::local_datetime;
 use jiff::ToSpan;
 use protocol::{
     error::Refusal,
@@ -170,7 +170,7 @@ pub fn short_time(time: UnixMillis, now: UnixMillis) -> String {
 
 /// Formats the local date of `time`, or returns `None` if it is today.
 fn day(time: UnixMillis, now: UnixMillis) -> Option<String> {
-    let (then, today) = (local(time)?.date(), local(now)?.date());
+    let (then, today) = (local_datetime(time)?.date(), local_datetime(now)?.date());
     if then == today {
         None
     } else if today.checked_sub(1.day()).is_ok_and(|yesterday| yesterday == then) {
@@ -181,7 +181,8 @@ fn day(time: UnixMillis, now: UnixMillis) -> Option<String> {
 }
 
 fn format_time(time: UnixMillis, format: &str) -> String {
-    local(time).map_or_else(|| "an invalid time".to_owned(), |local| local.strftime(format).to_string())
+    local_datetime(time)
+        .map_or_else(|| "an invalid time".to_owned(), |local| local.strftime(format).to_string())
 }
 
 /// Returns the time `age` before `now`.
@@ -243,7 +244,7 @@ mod tests {
         }
         let berlin = TimeZone::get("Europe/Berlin").unwrap();
         let summer = Timestamp::from_second(1_790_000_000).unwrap();
-        assert_eq!(summer.to_zoned(berlin).offset().seconds(), 7_200);
+        assert_eq!(summer.to_zoned_datetime(berlin).offset().seconds(), 7_200);
     }
 
     #[test]

@@ -110,7 +110,7 @@ impl Order {
 
 fn group(case: &Case, [p, g]: [&str; 2]) -> Result<SignatureGroup, VectorError> {
     let p = odd(case, p)?;
-    ensure(p.bits() == U3072::BITS, "p is not 3072 bits long")?;
+    ensure(p.bit_width() == U3072::BITS, "p is not 3072 bits long")?;
     Ok(SignatureGroup::new(&p, &case.integer(g)?))
 }
 

@@ -378,7 +378,7 @@ impl Alarms {
     pub fn silence(&mut self, time: Duration, now: Monotonic) -> Duration {
         let time = time.min(LONGEST_SILENCE);
         let covers = self.loudest().unwrap_or(Priority::Low);
-        self.silence = Some(Silence { until: now + time, covers }).filter(|_| !time.is_zero());
+        self.silence = (!time.is_zero()).then_some(Silence { until: now + time, covers });
         time
     }
 

@@ -289,7 +289,7 @@ async fn rota_import_names_doubtful_shifts() {
     assert!(clinic.import("rota", "Name,Date,Shift\nAnn,2031-01-07,off\n").await.0);
     assert_eq!(clinic.api.ward.personnel().timetables()[0].hours, "2031-01-05 07:00-19:30");
     for (shift, is_on_duty) in [("00:00-24:00", true), ("off", false)] {
-        let today = host::plain::local(clinic.api.ward.now().wall).unwrap().date();
+        let today = host::plain::local_datetime(clinic.api.ward.now().wall).unwrap().date();
         let table = format!("Name,Date,Shift\nAnn,{today},{shift}\nAnn,2031-01-05,off\n");
         assert!(clinic.import("rota", &table).await.0);
         assert_eq!(clinic.api.ward.personnel().is_on_duty("Ann", None), is_on_duty);

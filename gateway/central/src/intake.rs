@@ -1,7 +1,7 @@
 //! Consumes the NATS record stream. A message is acknowledged, and so removed from the stream, only after it is
 //! committed.
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context, anyhow, ensure};
 use async_nats::jetstream::{
@@ -33,7 +33,7 @@ const FETCH_GRACE: Duration = Duration::from_secs(5);
 /// Timeout for a database commit.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {
+pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<!> {
     let (settings, replies) = (&shared.settings, &shared.stream_timeout);
     let mut nats = jetstream(settings).await?;
     // `replies` limits each request instead.

@@ -27,7 +27,6 @@ mod writer;
 
 use std::{
     collections::BTreeMap,
-    convert::Infallible,
     net::SocketAddr,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
@@ -51,7 +50,7 @@ const RESTART_DELAY: Duration = Duration::from_secs(1);
 pub struct Central {
     /// The address of the web interface, if enabled.
     pub web: Option<SocketAddr>,
-    parts: JoinSet<Infallible>,
+    parts: JoinSet<!>,
 }
 
 /// State shared by the central server's tasks.
@@ -99,9 +98,9 @@ impl Central {
     }
 }
 
-async fn supervise<F>(shared: Arc<Shared>, part: &'static str, run: fn(Arc<Shared>) -> F) -> Infallible
+async fn supervise<F>(shared: Arc<Shared>, part: &'static str, run: fn(Arc<Shared>) -> F) -> !
 where
-    F: Future<Output = anyhow::Result<Infallible>>,
+    F: Future<Output = anyhow::Result<!>>,
 {
     loop {
         let Err(error) = Box::pin(run(Arc::clone(&shared))).await;

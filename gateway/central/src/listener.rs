@@ -4,7 +4,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
-    convert::Infallible,
     sync::Arc,
     time::Duration,
 };
@@ -54,7 +53,7 @@ const STORE_SNAPSHOTS: &str = "
 /// The latest snapshot, decoded and raw, from each incarnation of each clinic's gateway.
 type ReceivedSnapshots = BTreeMap<Name, Vec<(ClinicSnapshot, Vec<u8>)>>;
 
-pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {
+pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<!> {
     let db = database::open(&shared.settings).await?;
     // Snapshots are replaced every second, so do not wait for the disk or the standby.
     db.batch_execute("SET synchronous_commit = off").await?;
@@ -117,7 +116,7 @@ async fn forward(
     nats: async_nats::Client,
     subject: String,
     sender: mpsc::Sender<Message>,
-) -> anyhow::Result<Infallible> {
+) -> anyhow::Result<!> {
     loop {
         let renewal = Instant::now() + Duration::from_secs(1);
         let mut subscription = nats.subscribe(subject.clone()).await?;

@@ -1,6 +1,6 @@
 //! Deletes erased patients' records and expired weekly partitions. Both can be slow, so they run in a background task.
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use anyhow::Context;
 use serde_json::json;
@@ -29,7 +29,7 @@ const EXPIRE_ACCESS_LOG: &str = "
     DELETE FROM access_log WHERE time < (
         SELECT max(least(clock, now())) - make_interval(secs => $1) FROM pictures WHERE heard > now() - interval '1 day')";
 
-pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {
+pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<!> {
     let db = database::open(&shared.settings).await?;
     loop {
         for erased in db.query("SELECT clinic, patient FROM erased WHERE NOT done LIMIT 100", &[]).await? {

@@ -85,7 +85,7 @@ pub(crate) fn room_label(room: &str) -> Option<String> {
     let room = sanitise_line(room).trim().to_owned();
     let is_number = room.starts_with(|c: char| c.is_ascii_digit()) || !room.contains(' ');
     let text = if is_number { format!("room {room}") } else { room.clone() };
-    Some(text).filter(|_| !room.is_empty())
+    (!room.is_empty()).then_some(text)
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use gateway_model::{
     time,
     view::{CallsView, ShiftsView},
 };
-use host::{plain::local, text::truncate_to_width};
+use host::{plain::local_datetime, text::truncate_to_width};
 
 use crate::table::wide_table;
 
@@ -20,9 +20,9 @@ pub fn shifts(view: &ShiftsView) -> Vec<String> {
     let after = |calls: &CallsView| calls.taken_after_ms.map_or_else(|| "-".into(), duration);
     let counts =
         |calls: &CallsView| [calls.alarms, calls.urgent, calls.unanswered].map(|count| count.to_string());
-    let hour = |since: &str| time::parsed(since).and_then(local).map(|local| local.hour());
+    let hour = |since: &str| time::parsed(since).and_then(local_datetime).map(|local| local.hour());
     let shifts = view.shifts.iter().map(|shift| {
-        let since = time::parsed(&shift.since).and_then(local);
+        let since = time::parsed(&shift.since).and_then(local_datetime);
         let since =
             since.map_or_else(|| shift.since.clone(), |since| since.strftime("%a %-d %b %H:%M").to_string());
         let [alarms, urgent, unanswered] = counts(&shift.calls);

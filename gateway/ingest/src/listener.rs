@@ -264,7 +264,11 @@ mod tests {
     async fn buggy_port() -> (Port, SocketAddr) {
         let listener = TcpListener::bind(prerequisites::own_address()).await.unwrap();
         let address = listener.local_addr().unwrap();
-        let tls = ServerConfig::builder().with_no_client_auth().with_cert_resolver(Arc::new(Buggy));
+        let tls = ServerConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into())
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_no_client_auth()
+            .with_cert_resolver(Arc::new(Buggy));
         (Port { listener, kind: ClientKind::Patient, tls: Some(Arc::new(tls)) }, address)
     }
 
@@ -298,7 +302,11 @@ mod tests {
         let (_closing, closed) = watch::channel(false);
         let serving = serve(port, context(&ward(folder.path()), false), closed).1;
         let client =
-            ClientConfig::builder().with_root_certificates(RootCertStore::empty()).with_no_client_auth();
+            ClientConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into())
+                .with_safe_default_protocol_versions()
+                .unwrap()
+                .with_root_certificates(RootCertStore::empty())
+                .with_no_client_auth();
         let connector = TlsConnector::from(Arc::new(client));
         let refusal = async |name: &'static str| {
             let stream = TcpStream::connect(address).await.unwrap();

@@ -132,7 +132,7 @@ fn birthday(text: &str, now: UnixMillis) -> Result<String, InvalidDetails> {
     let typed = typed.or_else(|| strtime::parse("%d.%m.%Y", text).ok()?.to_date().ok());
     let today = i64::try_from(now.0).ok().and_then(|now| Timestamp::from_millisecond(now).ok());
     // Allow one day beyond UTC, because some time zones are already on the next date.
-    let today = today.and_then(|now| now.to_zoned(TimeZone::UTC).date().tomorrow().ok());
+    let today = today.and_then(|now| now.to_zoned_datetime(TimeZone::UTC).date().tomorrow().ok());
     match typed.filter(|day| day.year() >= 1880).ok_or(InvalidDetails::Born)? {
         day if today.is_some_and(|today| day > today) => Err(InvalidDetails::Future),
         day => Ok(day.to_string()),

@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use host::plain::local;
+use host::plain::local_datetime;
 use jiff::{
-    Timestamp, Zoned,
+    Timestamp, ZonedDateTime,
     civil::{DateTime, Time},
     tz::{AmbiguousOffset, TimeZone},
 };
@@ -21,7 +21,7 @@ pub fn parsed(text: &str) -> Option<UnixMillis> {
 
 /// Formats the local time of day, such as `14:03:22`.
 pub fn clock(time: UnixMillis) -> String {
-    local(time).map_or_else(|| "--:--:--".into(), |local| local.strftime("%H:%M:%S").to_string())
+    local_datetime(time).map_or_else(|| "--:--:--".into(), |local| local.strftime("%H:%M:%S").to_string())
 }
 
 /// Formats a timestamp as `14:03` if it is today or within the last 12 hours, `14:03 on 20 Nov` if it is later, and
@@ -29,7 +29,7 @@ pub fn clock(time: UnixMillis) -> String {
 pub fn shortly(text: &str, now: UnixMillis) -> String {
     let is_recent =
         parsed(text).is_some_and(|then| then <= now && now.since(then) <= Duration::from_hours(12));
-    match (parsed(text).and_then(local), local(now)) {
+    match (parsed(text).and_then(local_datetime), local_datetime(now)) {
         (Some(then), Some(today)) if is_recent || then.date() == today.date() => {
             then.strftime("%H:%M").to_string()
         }
@@ -54,7 +54,7 @@ pub const fn day(language: Language) -> &'static str {
 
 /// Formats a time like [`moment`], in the given language.
 pub fn moment_in(time: UnixMillis, now: UnixMillis, language: Language) -> String {
-    match (local(time), local(now)) {
+    match (local_datetime(time), local_datetime(now)) {
         (Some(then), Some(today)) if then.date() != today.date() => {
             then.strftime(&format!("{} %H:%M", day(language))).to_string()
         }
@@ -69,7 +69,7 @@ pub fn moment_of(text: &str, now: UnixMillis) -> String {
 
 /// Formats a future time with the time remaining: `14:30 (2 h)`, `tomorrow 14:30 (24 h)`, `24 Dec 14:30 (72 h)`.
 pub fn ahead(time: UnixMillis, now: UnixMillis) -> String {
-    let text = match (local(time), local(now)) {
+    let text = match (local_datetime(time), local_datetime(now)) {
         (Some(then), Some(today)) => {
             let is_tomorrow = today.tomorrow().is_ok_and(|tomorrow| tomorrow.date() == then.date());
             let day = match () {
@@ -95,7 +95,7 @@ pub fn remaining(time: UnixMillis, now: UnixMillis) -> String {
 
 /// Formats a timestamp in full for tables, such as `2026-12-21 14:03:22`.
 pub fn exactly(text: &str) -> String {
-    let local = parsed(text).and_then(local);
+    let local = parsed(text).and_then(local_datetime);
     local.map_or_else(|| text.to_owned(), |local| local.strftime("%Y-%m-%d %H:%M:%S").to_string())
 }
 
@@ -131,7 +131,7 @@ pub fn occurrences(time: DateTime, zone: &TimeZone) -> Option<[UnixMillis; 2]> {
 }
 
 /// The next moment at which the clock shows a time of day.
-pub fn next(time: Time, now: &Zoned) -> Option<UnixMillis> {
+pub fn next(time: Time, now: &ZonedDateTime) -> Option<UnixMillis> {
     let after = UnixMillis(now.timestamp().as_millisecond().try_into().ok()?);
     let days = [now.date(), now.date().tomorrow().ok()?].into_iter();
     days.filter_map(|day| occurrences(day.to_datetime(time), now.time_zone()))
@@ -143,7 +143,7 @@ pub fn next(time: Time, now: &Zoned) -> Option<UnixMillis> {
 pub fn until(text: &str, now: UnixMillis) -> Option<UnixMillis> {
     let text = text.trim().to_lowercase();
     if let Some((hour, minute)) = text.split_once(':') {
-        return next(Time::new(hour.parse().ok()?, minute.parse().ok()?, 0, 0).ok()?, &local(now)?);
+        return next(Time::new(hour.parse().ok()?, minute.parse().ok()?, 0, 0).ok()?, &local_datetime(now)?);
     }
     let (count, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));
     let minutes = match unit.trim() {
@@ -190,12 +190,12 @@ mod tests {
             [until("2 h", now), until(" 2h", now), until("30min", now)],
             [after(120), after(120), after(30)]
         );
-        let clock = local(UnixMillis(now.0 + 90 * 60_000)).unwrap().strftime("%H:%M").to_string();
+        let clock = local_datetime(UnixMillis(now.0 + 90 * 60_000)).unwrap().strftime("%H:%M").to_string();
         assert_eq!(until(&clock, now), after(90));
-        let clock = local(now).unwrap().strftime("%H:%M").to_string();
+        let clock = local_datetime(now).unwrap().strftime("%H:%M").to_string();
         assert_eq!(until(&clock, now), after(24 * 60), "tomorrow");
         assert_eq!(["", "soon", "14", "25:00", "8 days", "999 h"].map(|text| until(text, now)), [None; 6]);
-        let clock = local(UnixMillis(now.0 - 60_000)).unwrap().strftime("%H:%M").to_string();
+        let clock = local_datetime(UnixMillis(now.0 - 60_000)).unwrap().strftime("%H:%M").to_string();
         assert_eq!(ahead(until(&clock, now).unwrap(), now), format!("tomorrow {clock} (24 h)"));
         assert!(ahead(after(45).unwrap(), now).ends_with(" (45 min)"));
     }

@@ -87,7 +87,7 @@ impl<'a> Feed<'a> {
         self.wire.receive_response().err().unwrap_or_else(LinkEnd::invalid_message)
     }
 
-    fn feed(&mut self, own: &Setup, welcomed: &Notify) -> Result<std::convert::Infallible, LinkEnd> {
+    fn feed(&mut self, own: &Setup, welcomed: &Notify) -> Result<!, LinkEnd> {
         let mut tap = self.ward.store().tap()?;
         let (settings, has) = own.clone();
         let hello = FromPrimary::Hello {

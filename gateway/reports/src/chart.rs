@@ -8,7 +8,7 @@ use gateway_model::{
     time,
     view::{AlarmView, LimitsView, SignTrend, TrendView},
 };
-use host::plain::local;
+use host::plain::local_datetime;
 use jiff::{Timestamp, ToSpan, tz::TimeZone};
 use plotters::{
     coord::{
@@ -301,7 +301,7 @@ fn ticks(time: &Range<u64>, width: u32) -> (Vec<f64>, bool) {
     let most = (width / 90).max(2);
     let step = STEPS.into_iter().find(|step| minutes / step < most).unwrap_or(43_200);
     let are_days = step >= 1_440;
-    let Some(start) = local(UnixMillis(time.start)) else { return (Vec::new(), are_days) };
+    let Some(start) = local_datetime(UnixMillis(time.start)) else { return (Vec::new(), are_days) };
     let Ok(mut at) = start.start_of_day() else { return (Vec::new(), are_days) };
     let mut ticks = Vec::new();
     while u64::try_from(at.timestamp().as_millisecond()).is_ok_and(|at| at < time.end) && ticks.len() < 1_000
@@ -319,7 +319,7 @@ fn ticks(time: &Range<u64>, width: u32) -> (Vec<f64>, bool) {
 
 #[expect(clippy::cast_possible_truncation, reason = "a chart timestamp fits in an i64")]
 pub fn format_time(at: f64, form: &str) -> String {
-    let at = Timestamp::from_millisecond(at as i64).map(|at| at.to_zoned(TimeZone::system()));
+    let at = Timestamp::from_millisecond(at as i64).map(|at| at.to_zoned_datetime(TimeZone::system()));
     at.map_or_else(|_| String::new(), |at| at.strftime(form).to_string())
 }
 

@@ -5,7 +5,7 @@ use std::{
     path::Path,
 };
 
-use host::{plain::local, table::row};
+use host::{plain::local_datetime, table::row};
 use protocol::time::UnixMillis;
 use rust_xlsxwriter::{Format, Workbook, Worksheet, XlsxError};
 use serde::Deserialize;
@@ -98,7 +98,7 @@ impl<W: Write + Send> Sheet<W> {
                 None | Some(Cell::Empty) => String::new(),
                 Some(Cell::Text(text)) => text.clone(),
                 Some(Cell::Number(number)) => number.to_string(),
-                Some(Cell::Time(time)) => local(*time)
+                Some(Cell::Time(time)) => local_datetime(*time)
                     .map(|time| time.strftime("%Y-%m-%dT%H:%M:%S%.3f%:z").to_string())
                     .unwrap_or_default(),
             };
@@ -165,7 +165,7 @@ impl Book {
                 Cell::Number(number) => drop(sheet.write_number(*row, column, *number)?),
                 Cell::Time(time) => {
                     // Spreadsheets have no time zones, so this is the local time.
-                    let Some(time) = local(*time) else { continue };
+                    let Some(time) = local_datetime(*time) else { continue };
                     let seconds =
                         time.timestamp().as_duration().as_secs_f64() + f64::from(time.offset().seconds());
                     sheet.write_number_with_format(*row, column, EPOCH_DAYS + seconds / 86_400.0, format)?;

@@ -50,7 +50,7 @@ impl PlanArgs {
 fn describe(name: &str, PlanView { plan, planned, reminds }: &PlanView) -> String {
     let rows = planned.iter().zip(plan.schedule.values()).map(|(next, times)| {
         let by = time::parsed(&next.by)
-            .and_then(host::plain::local)
+            .and_then(host::plain::local_datetime)
             .map(|by| by.strftime("%a %d %b %H:%M").to_string());
         [
             next.kind.label().into(),

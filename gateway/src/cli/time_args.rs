@@ -1,9 +1,9 @@
 //! Parses time arguments: relative durations, local times and dates.
 
 use gateway_model::{exit, time};
-use host::{command_line::parse_duration, exit::ExitError, plain::local};
+use host::{command_line::parse_duration, exit::ExitError, plain::local_datetime};
 use jiff::{
-    Timestamp, Zoned,
+    Timestamp, ZonedDateTime,
     civil::{Date, DateTime, Time},
     fmt::strtime,
 };
@@ -34,7 +34,7 @@ impl Moment {
 /// Parses `8h` (ago), `14:00` (most recent), `2026-12-20`, `2026-12-20 14:00`, or an RFC 3339 timestamp as `--json`
 /// prints it.
 pub(super) fn parse_moment(text: &str) -> Result<Moment, String> {
-    let now = local(now()).ok_or("this machine's clock is not set")?;
+    let now = local_datetime(now()).ok_or("this machine's clock is not set")?;
     moment(text.trim(), &now).ok_or_else(|| {
         format!(
             "{text:?} is not a valid time; use 8h (ago), 14:00, yesterday, 2026-12-20 or \"2026-12-20 14:00\""
@@ -53,7 +53,7 @@ pub(super) fn parse_end(text: &str) -> Result<UnixMillis, String> {
     Ok(typed.next.unwrap_or(typed.at))
 }
 
-fn moment(text: &str, now: &Zoned) -> Option<Moment> {
+fn moment(text: &str, now: &ZonedDateTime) -> Option<Moment> {
     let here = |time: DateTime| time::occurrences(time, now.time_zone());
     let millis = |time: Timestamp| u64::try_from(time.as_millisecond()).ok().map(UnixMillis);
     let present = millis(now.timestamp())?;
@@ -108,9 +108,9 @@ mod tests {
 
     use super::*;
 
-    fn now() -> Zoned {
+    fn now() -> ZonedDateTime {
         let now: Timestamp = "2026-12-21T09:30:00Z".parse().unwrap();
-        now.to_zoned(TimeZone::get("Europe/Berlin").unwrap())
+        now.to_zoned_datetime(TimeZone::get("Europe/Berlin").unwrap())
     }
 
     fn at(time: &str) -> UnixMillis {

@@ -8,7 +8,7 @@ use rusqlite::{Connection, ErrorCode, OpenFlags, config::DbConfig};
 use rusqlite_migration::{M, Migrations, SchemaVersion};
 use zeroize::Zeroizing;
 
-use crate::{Result, StoreError};
+use crate::{Result, StoreError, mirror};
 
 /// The key that encrypts a database.
 pub(crate) type Key = Secret<purpose::DatabaseKey>;
@@ -88,6 +88,7 @@ fn is_full(database: &Path) -> bool {
 fn open_writer(path: &Path, key: &Key) -> Result<Connection> {
     let mut db = open(path, key, OpenFlags::SQLITE_OPEN_CREATE)?;
     journal_mode(&db, "wal")?;
+    db.wal_hook(Some(mirror::count_frames))?;
     // In WAL mode, FULL syncs every commit, so a power cut cannot lose acknowledged writes. The size limit shrinks a
     // WAL that grew during a long read.
     db.execute_batch(
@@ -225,7 +226,7 @@ mod tests {
         MIGRATIONS.validate().unwrap();
     }
 
-    /// `.cargo/config.toml` disables the SQLite option that shares one page cache between connections.
+    /// This SQLite option shares one page cache between connections. When that is full, a reader retains no page.
     #[test]
     fn each_connection_has_its_own_page_cache() {
         initialise_sqlite();

@@ -158,8 +158,9 @@ impl Store {
     /// [`StoreError::WrongKey`]; [`StoreError::Newer`] if a later version wrote it; an I/O error on either disk.
     pub fn copy_at(&self, path: &Path, key: &Key, stop: &Arc<AtomicBool>) -> Result<BackupDatabase> {
         let (gateway, db) = (cipher::reader(&self.place.0, &self.place.1)?, cipher::copy(path, key)?);
-        let copy = BackupDatabase { gateway, db, stop: Arc::clone(stop), damaged: Arc::clone(&self.damaged) };
-        for db in [&copy.gateway, &copy.db] {
+        let mut copy =
+            BackupDatabase { gateway, db, stop: Arc::clone(stop), damaged: Arc::clone(&self.damaged) };
+        for db in [&mut copy.gateway, &mut copy.db] {
             let stop = Arc::clone(stop);
             db.progress_handler(STEPS, Some(move || stop.load(Ordering::Relaxed)))?;
         }

@@ -168,7 +168,7 @@ impl ReadTx<'_> {
         let mut sender = UploadState { series, highest, ..UploadState::default() };
         for series in (0..=highest).rev().take(UploadState::ENDS) {
             let last = self.unmigrated_neighbour(device, series, Seq(NUMBER))?;
-            let newest = Some(newest).filter(|_| series == sender.series);
+            let newest = (series == sender.series).then_some(newest);
             sender
                 .ends
                 .insert(series, SeriesEnd { newest: newest.max(last.as_ref().map(|last| last.seq)), last });

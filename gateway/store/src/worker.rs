@@ -235,7 +235,7 @@ impl Writer {
                 Some(error) if fault.is_none() => {
                     let error = full(error);
                     let is_its_own = vitality.record_failure(done.kind, &error) && !db.is_autocommit();
-                    fault = Some(error).filter(|_| !is_its_own);
+                    fault = (!is_its_own).then_some(error);
                 }
                 Some(_) => {}
             }

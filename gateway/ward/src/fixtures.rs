@@ -228,7 +228,8 @@ impl TimeSource for Time {
         Duration::from_secs(self.0.load(Ordering::Relaxed))
     }
     fn wall(&self) -> UnixMillis {
-        let midnight = jiff::civil::date(2027, 1, 11).to_zoned(jiff::tz::TimeZone::system()).unwrap();
+        let midnight =
+            jiff::civil::date(2027, 1, 11).to_zoned_datetime(jiff::tz::TimeZone::system()).unwrap();
         UnixMillis(midnight.timestamp().as_millisecond().try_into().unwrap()) + self.age()
     }
 }

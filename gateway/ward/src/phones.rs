@@ -236,7 +236,8 @@ impl State {
         }
         let Self { phones, broadcasts, monitor, sessions, messaging, directory, .. } = self;
         let alerts: Vec<_> = broadcasts.outstanding(now).collect();
-        let is_daytime = host::plain::local(now.wall).is_none_or(|local| DAYTIME.contains(&local.hour()));
+        let is_daytime =
+            host::plain::local_datetime(now.wall).is_none_or(|local| DAYTIME.contains(&local.hour()));
         let mut next = None;
         for (patient, phone) in
             phones.after(last.map_or(Bound::Unbounded, Bound::Excluded)).take(PHONES_PER_LOCK)

@@ -10,7 +10,7 @@ use gateway_model::{
     view::{BedCallsView, CallsView, ConditionCallsView, ShiftView, ShiftsView},
 };
 use gateway_store::StoreError;
-use host::plain::local;
+use host::plain::local_datetime;
 use protocol::{id::PatientId, time::UnixMillis};
 
 use crate::{history::PAGE, services::RecordService};
@@ -54,11 +54,11 @@ impl AlarmCall {
 /// Returns the start of the shift that contains `time`.
 fn shift(time: UnixMillis) -> UnixMillis {
     let begin = || {
-        let local = local(time)?;
+        let local = local_datetime(time)?;
         let hour = SHIFT_START_HOURS.into_iter().find(|hour| *hour <= local.hour());
         // Before 06:00, the night shift started on the previous day.
         let day = if hour.is_some() { local.date() } else { local.date().yesterday().ok()? };
-        let begin = day.at(hour.unwrap_or(22), 0, 0, 0).to_zoned(local.time_zone().clone()).ok()?;
+        let begin = day.at(hour.unwrap_or(22), 0, 0, 0).to_zoned_datetime(local.time_zone().clone()).ok()?;
         u64::try_from(begin.timestamp().as_millisecond()).ok().map(UnixMillis)
     };
     begin().unwrap_or(time)
@@ -164,7 +164,7 @@ mod tests {
         for hour in 0..72 {
             let time = UnixMillis(1_795_232_000_000 + hour * HOUR);
             let begin = shift(time);
-            assert!(SHIFT_START_HOURS.contains(&local(begin).unwrap().hour()), "{hour}");
+            assert!(SHIFT_START_HOURS.contains(&local_datetime(begin).unwrap().hour()), "{hour}");
             assert!(time.since(begin) < Duration::from_secs(9 * 3_600), "{hour}");
             assert_eq!(shift(begin), begin);
         }

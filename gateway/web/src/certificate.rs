@@ -120,7 +120,7 @@ fn authority_params(doctor: &DoctorId, names: &[String]) -> CertificateParams {
 fn set_validity(params: &mut CertificateParams, now: u64, length: u64) -> (u64, u64) {
     let date = |time: u64| {
         let time = i64::try_from(time).ok().and_then(|time| Timestamp::from_millisecond(time).ok());
-        let date = time.unwrap_or_default().to_zoned(TimeZone::UTC).date();
+        let date = time.unwrap_or_default().to_zoned_datetime(TimeZone::UTC).date();
         date_time_ymd(date.year().into(), date.month().unsigned_abs(), date.day().unsigned_abs())
     };
     let (since, until) = (now - 2 * DAY, now + length);

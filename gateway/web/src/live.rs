@@ -1,8 +1,6 @@
 //! Streams real-time ward updates to the browser as server-sent events, at least once a second so that the page can
 //! detect an outage.
 
-use std::convert::Infallible;
-
 use axum::response::sse::{Event, Sse};
 use futures_util::{Stream, StreamExt, stream};
 use gateway_api::{Values, Viewer};
@@ -33,9 +31,7 @@ struct LiveStream {
     values: Receiver<Latest<Values>>,
 }
 
-pub(crate) async fn live(
-    visitor: WebCaller,
-) -> Result<Sse<impl Stream<Item = Result<Event, Infallible>>>, HttpError> {
+pub(crate) async fn live(visitor: WebCaller) -> Result<Sse<impl Stream<Item = Result<Event, !>>>, HttpError> {
     let api = &visitor.api;
     let by = visitor.actor().ok_or_else(signed_out)?;
     api.audit_ward_view(&by);

@@ -179,7 +179,7 @@ impl Client {
     pub(crate) fn call_again(&mut self) {
         let now = self.now.mono;
         if let Some(call) = &mut self.call {
-            let waits = Some(now).filter(|_| !matches!(call.status, HelpCallStatus::Coming { .. }));
+            let waits = (!matches!(call.status, HelpCallStatus::Coming { .. })).then_some(now);
             (call.next, call.waits, call.is_denied) = (Some(now), waits, false);
         }
     }

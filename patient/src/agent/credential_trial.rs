@@ -46,7 +46,7 @@ pub(super) struct PendingCredentials {
 /// Pending credentials that passed the test, with their open login.
 pub(super) type VerifiedCredentials = Box<(PendingCredentials, Login)>;
 /// The result of testing new credentials. A failure includes the credentials if they are worth retrying.
-type Outcome = Result<VerifiedCredentials, (Failure, Option<PendingCredentials>)>;
+type Outcome = Result<VerifiedCredentials, (Failure, Option<Box<PendingCredentials>>)>;
 
 #[derive(Debug)]
 pub(super) struct CredentialTrial {
@@ -105,7 +105,7 @@ impl CredentialTrial {
             match outcome.unwrap_or(Err((Failure::ConnectionTest, None))) {
                 Ok(passed) => return passed,
                 Err((failure, pending)) => {
-                    self.in_doubt = pending.map(|pending| (pending, self.clock.now().mono));
+                    self.in_doubt = pending.map(|pending| (*pending, self.clock.now().mono));
                     if self.is_awaited {
                         self.provisioner.failed(failure);
                     }
@@ -225,7 +225,9 @@ async fn test(pending: PendingCredentials, clock: Clock) -> Outcome {
             Err(why) => missed = why,
         }
     }
-    let LoginFailure::Refused(failure) = missed else { return Err((Failure::ConnectionTest, Some(pending))) };
+    let LoginFailure::Refused(failure) = missed else {
+        return Err((Failure::ConnectionTest, Some(Box::new(pending))));
+    };
     // If the delete fails, the gateway simply rejects these credentials again at the next start.
     off_thread(move || pending.store.drop_pending()).await.ok();
     Err((failure, None))

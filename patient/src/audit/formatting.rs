@@ -4,7 +4,7 @@ use audit::{
     Row,
     witness::{Finding, RowChange},
 };
-use host::{plain::local, text::sanitise_line};
+use host::{plain::local_datetime, text::sanitise_line};
 use protocol::{time::UnixMillis, waveform::signal_label};
 use serde_json::{Value, json};
 
@@ -70,7 +70,8 @@ fn actor_and_action(row: &Row) -> (String, String) {
 }
 
 fn day_and_time(time: UnixMillis) -> String {
-    local(time).map_or_else(|| "unknown time".to_owned(), |time| time.strftime("%Y-%m-%d %H:%M").to_string())
+    local_datetime(time)
+        .map_or_else(|| "unknown time".to_owned(), |time| time.strftime("%Y-%m-%d %H:%M").to_string())
 }
 
 fn format_entry(row: &Row) -> String {

@@ -102,7 +102,7 @@ pub(super) fn press(screen: &mut Screen, key: KeyEvent, now: Now) -> UiAction {
         (ConnectionState::Asking { typed, .. }, Page::Home) => match type_code(typed, key.code, with_control)
         {
             Ok(act) => {
-                screen.tried = Some(typed.clone()).filter(|_| key.code == KeyCode::Enter);
+                screen.tried = (key.code == KeyCode::Enter).then(|| typed.clone());
                 act
             }
             Err(hint) => {

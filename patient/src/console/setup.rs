@@ -28,7 +28,7 @@ impl Screen {
         let is_left = state == State::Error
             && view.is_provisioned
             && now.mono.since(self.setup_since.max(self.pressed)) >= DISPLAY_SLEEP_AFTER;
-        self.setup = Some(view).filter(|_| !self.is_stopped());
+        self.setup = (!self.is_stopped()).then_some(view);
         match self.reading.page {
             Page::Setup if ends || is_left || self.is_stopped() => {
                 self.reading = Reading::opened_automatically(Page::Home, now);

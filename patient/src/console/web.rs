@@ -3,7 +3,7 @@
 
 mod chat;
 
-use std::{convert::Infallible, io, net::Ipv4Addr, sync::Arc};
+use std::{io, net::Ipv4Addr, sync::Arc};
 
 use axum::{
     Json, Router,
@@ -209,9 +209,7 @@ impl Web {
     }
 }
 
-async fn stream_state(
-    State(door): State<Arc<ServerState>>,
-) -> Sse<impl Stream<Item = Result<Event, Infallible>>> {
+async fn stream_state(State(door): State<Arc<ServerState>>) -> Sse<impl Stream<Item = Result<Event, !>>> {
     let mut stands = door.stands.clone();
     stands.mark_changed();
     let updates = stream::unfold(stands, async |mut stands| {

@@ -86,7 +86,8 @@ impl Measurement {
         let [has_time, has_status, has_sensor_status, _, is_clock_unset, ..] =
             self.read_saturation(reader)?;
         if has_time {
-            self.taken = Some(reader.time()?).filter(|_| !is_clock_unset).unwrap_or(Taken::Unknown);
+            let taken = reader.time()?;
+            self.taken = if is_clock_unset { Taken::Unknown } else { taken };
         }
         self.read_status(reader, has_status, has_sensor_status)
     }

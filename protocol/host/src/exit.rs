@@ -124,7 +124,6 @@ impl ExitError {
 }
 
 /// Prints a fatal error with its causes to standard error and returns its exit status.
-#[must_use]
 pub fn failed(program: &str, error: &(dyn std::error::Error + 'static)) -> ExitCode {
     let chain = std::iter::successors(Some(error), |error| error.source());
     let message = chain.map(ToString::to_string).collect::<Vec<_>>().join(": ");

@@ -8,7 +8,7 @@ use std::{
     thread,
 };
 
-use jiff::{Timestamp, Zoned, civil::Date, tz::TimeZone};
+use jiff::{Timestamp, ZonedDateTime, civil::Date, tz::TimeZone};
 use protocol::time::UnixMillis;
 use tokio::sync::mpsc;
 
@@ -111,7 +111,7 @@ impl TimestampedPrinter {
     /// # Errors
     /// Fails if writing to standard output fails.
     pub fn say(&mut self, at: UnixMillis, sentence: &str) -> io::Result<()> {
-        let Some(time) = local(at) else { return print(&sanitise_line(sentence)) };
+        let Some(time) = local_datetime(at) else { return print(&sanitise_line(sentence)) };
         if self.0.replace(time.date()) != Some(time.date()) {
             print(&time.strftime("%A, %-d %B %Y").to_string())?;
         }
@@ -121,9 +121,17 @@ impl TimestampedPrinter {
 
 /// Converts a timestamp to the local time zone, or returns `None` if it is out of range.
 #[must_use]
-pub fn local(time: UnixMillis) -> Option<Zoned> {
+pub fn local_datetime(time: UnixMillis) -> Option<ZonedDateTime> {
     let time = Timestamp::from_millisecond(i64::try_from(time.0).ok()?).ok()?;
-    Some(time.to_zoned(TimeZone::system()))
+    Some(time.to_zoned_datetime(TimeZone::system()))
+}
+
+/// The released form of [`local_datetime`], which returns a type of jiff 0.2.
+#[doc(hidden)]
+#[must_use]
+pub fn local(time: UnixMillis) -> Option<jiff_v0::Zoned> {
+    let time = jiff_v0::Timestamp::from_millisecond(i64::try_from(time.0).ok()?).ok()?;
+    Some(time.to_zoned(jiff_v0::tz::TimeZone::system()))
 }
 
 /// An asynchronous reader of input lines, with surrounding whitespace trimmed.

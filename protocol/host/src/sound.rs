@@ -243,7 +243,7 @@ mod tests {
             let mut is_loud = || {
                 let mut block = [0; 10 * RECORDED * 2];
                 heard.read_exact(&mut block).unwrap();
-                block.chunks_exact(2).any(|s| i16::from_le_bytes([s[0], s[1]]).unsigned_abs() > 1_000)
+                block.as_chunks().0.iter().any(|&sample| i16::from_le_bytes(sample).unsigned_abs() > 1_000)
             };
             assert!(!is_loud(), "the recording must be silent before playback");
             play(&speaker);

@@ -217,7 +217,7 @@ fn separator(text: &str, has_comments: bool) -> u8 {
             |line: &str| line.split('"').step_by(2).any(|part| part.contains(char::from(separator)));
         lines.clone().filter(|line| outside_quotes(line)).count()
     };
-    [b'|', b',', b';', b'\t'].into_iter().max_by_key(|separator| have(*separator)).unwrap_or(b',')
+    b"|,;\t".iter().copied().max_by_key(|separator| have(*separator)).unwrap_or(b',')
 }
 
 /// Converts a decimal comma to a point: `1,5` becomes `1.5`.

@@ -33,7 +33,6 @@ pub fn own_address() -> SocketAddr {
 ///
 /// # Panics
 /// If the skip cannot be recorded.
-#[expect(clippy::print_stderr, reason = "shown with --nocapture")]
 pub fn skip(needs: &str) {
     let test = thread::current().name().unwrap_or_default().to_owned();
     eprintln!("SKIP: {test} needs {needs}");
@@ -75,6 +74,16 @@ pub fn repository() -> &'static Path {
     Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."))
 }
 
+/// The directory of the running test's profile, such as `target/debug`.
+///
+/// # Errors
+/// Fails if the test program is not in Cargo's build directory.
+pub fn profile_directory() -> io::Result<PathBuf> {
+    let test = env::current_exe()?;
+    let profile = test.ancestors().find(|folder| folder.ends_with("build")).and_then(Path::parent);
+    profile.map(Path::to_owned).ok_or_else(|| io::Error::other("the test is not in TARGET/PROFILE/build"))
+}
+
 /// Finds a file or directory in the external test data.
 pub fn external(name: &str) -> Option<PathBuf> {
     let path = repository().join("../shared").join(name);
@@ -100,7 +109,7 @@ pub fn take_summary() -> String {
 
 /// The file that collects the skips. The test programs of one run have the same Cargo process as their parent.
 fn log() -> io::Result<PathBuf> {
-    Ok(env::current_exe()?.with_file_name(format!("skips-{}.tsv", parent_id())))
+    Ok(profile_directory()?.join(format!("skips-{}.tsv", parent_id())))
 }
 
 fn summary(skips: &str) -> String {
@@ -118,6 +127,12 @@ fn summary(skips: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn test_programs_of_all_packages_share_one_log() {
+        let packages = log().unwrap().with_file_name("build");
+        assert!(packages.join(env!("CARGO_PKG_NAME")).is_dir(), "{packages:?}");
+    }
 
     #[test]
     fn summary_has_one_row_per_prerequisite_and_counts_each_test_once() {

@@ -164,8 +164,8 @@ impl<T: Serialize + DeserializeOwned> ConfigStore<T> {
         Some((version, content))
     }
 
-    fn aad(&self, bound: &[u8; HEADER_AAD_LEN]) -> Vec<u8> {
-        [bound.as_slice(), self.device.as_bytes()].concat()
+    fn aad(&self, bound: &[u8]) -> Vec<u8> {
+        [bound, self.device.as_bytes()].concat()
     }
 
     /// Atomically replaces the stored configuration. After an error, the previous one remains; a power cut leaves the
@@ -219,15 +219,12 @@ impl<T: Serialize + DeserializeOwned> ConfigStore<T> {
         let too_big = ConfigError::TooBig { needed: usize::MAX, slot: 0 };
         let content = postcard::to_extend(content, room).map(Zeroizing::new).map_err(|_| too_big)?;
         let length = u32::try_from(content.len() + crypto::aead::TAG_LEN).map_err(|_| too_big)?;
-        let mut bound = [0; HEADER_AAD_LEN];
-        for (to, from) in bound.chunks_exact_mut(4).zip([MAGIC, version.to_le_bytes(), length.to_le_bytes()])
-        {
-            to.copy_from_slice(&from);
-        }
+        let fields = [MAGIC, version.to_le_bytes(), length.to_le_bytes()];
+        let bound = fields.as_flattened();
         let mut nonce = [0; 12];
         rng.fill_bytes(&mut nonce);
-        let sealed = self.key.seal(&nonce, &self.aad(&bound), &content).map_err(|_| too_big)?;
-        Ok([bound.as_slice(), &nonce, &sealed].concat())
+        let sealed = self.key.seal(&nonce, &self.aad(bound), &content).map_err(|_| too_big)?;
+        Ok([bound, &nonce, &sealed].concat())
     }
 
     /// Erases the configuration. The newest record is erased last, so that a power cut cannot restore an older one.

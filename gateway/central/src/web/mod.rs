@@ -4,7 +4,7 @@ mod auth;
 pub(crate) mod credentials;
 pub(crate) mod pages;
 
-use std::{convert::Infallible, net::SocketAddr, sync::Arc, time::Duration};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use anyhow::Context;
 use axum::{
@@ -96,7 +96,7 @@ impl WebServer {
         Ok(Some(Self { address: listener.local_addr().map_err(taken)?, listener, site }))
     }
 
-    pub(crate) async fn serve(self) -> Infallible {
+    pub(crate) async fn serve(self) -> ! {
         let mut router = Router::new()
             .route("/", get(region))
             .route("/clinic/{name}", get(clinic))

@@ -235,7 +235,7 @@ fn scored(score: &News2View, now: Now) -> String {
         if missing.is_empty() { String::new() } else { format!("; still needs {}", missing.join(", ")) };
     let why = score.parts.iter().filter_map(|part| {
         let value = part.value.as_ref()?.split(", ").next()?;
-        let name = Some(part.part.said()).filter(|_| part.part != Part::Oxygen);
+        let name = (part.part != Part::Oxygen).then(|| part.part.said());
         Some(name.into_iter().chain([value]).collect::<Vec<_>>().join(" "))
     });
     let why = why.collect::<Vec<_>>().join(", ");

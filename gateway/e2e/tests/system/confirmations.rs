@@ -1,16 +1,16 @@
 //! Without a terminal, commands that normally prompt for confirmation must print a warning and choose the safe option.
 
-use jiff::{Timestamp, ToSpan, Zoned, tz::TimeZone};
+use jiff::{Timestamp, ToSpan, ZonedDateTime, tz::TimeZone};
 use serde_json::json;
 
 use crate::support::Ward;
 
 /// A ward with one patient, and the local time.
-fn ward() -> (Ward, Zoned) {
+fn ward() -> (Ward, ZonedDateTime) {
     let ward = Ward::open();
     let now: Timestamp =
         ward.cli_json(&["patient", "add", "Patient A"])["admitted"].as_str().unwrap().parse().unwrap();
-    (ward, now.to_zoned(TimeZone::system()))
+    (ward, now.to_zoned_datetime(TimeZone::system()))
 }
 
 #[test]

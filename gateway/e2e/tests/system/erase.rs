@@ -23,7 +23,8 @@ fn decrypted(folder: &Path, key: &[u8]) -> Vec<u8> {
     let key = DecryptingKey::cbc(UnboundCipherKey::new(&AES_256, key).unwrap()).unwrap();
     let (database, log) = (fs::read(folder.join("ward.db")).unwrap(), fs::read(folder.join("ward.db-wal")));
     let log = log.unwrap_or_default();
-    let frames = log.get(32..).unwrap_or_default().chunks_exact(24 + PAGE).map(|frame| &frame[24..]);
+    let frames =
+        log.get(32..).unwrap_or_default().as_chunks::<{ 24 + PAGE }>().0.iter().map(|frame| &frame[24..]);
     let plain = |page: &[u8]| {
         // The last 80 bytes of a page hold its IV and MAC.
         let (mut text, iv) =
@@ -31,7 +32,7 @@ fn decrypted(folder: &Path, key: &[u8]) -> Vec<u8> {
         key.decrypt(&mut text, DecryptionContext::Iv128(iv.into())).unwrap();
         text
     };
-    database.chunks_exact(PAGE).chain(frames).flat_map(plain).collect()
+    database.as_chunks::<PAGE>().0.iter().map(|page| &page[..]).chain(frames).flat_map(plain).collect()
 }
 
 fn decrypted_database(ward: &Ward) -> Vec<u8> {

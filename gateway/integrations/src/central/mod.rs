@@ -7,7 +7,6 @@ mod progress;
 mod ward_snapshot;
 
 use std::{
-    convert::Infallible,
     sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
@@ -95,7 +94,7 @@ impl Bridge {
         }
     }
 
-    async fn run_connection(&self) -> Result<Infallible, String> {
+    async fn run_connection(&self) -> Result<!, String> {
         self.place().await.map_err(unreadable)?;
         let client = self.centre.login.connect().await?;
         let answers =
@@ -131,7 +130,7 @@ impl Bridge {
         }
     }
 
-    async fn send_all(&self, client: &Client) -> Result<Infallible, String> {
+    async fn send_all(&self, client: &Client) -> Result<!, String> {
         // Read no records until the stream has accepted an empty batch, so that an outage puts no load on the store.
         let mut last_sent: Option<Monotonic> = None;
         loop {
@@ -234,7 +233,7 @@ impl Bridge {
         }
     }
 
-    async fn publish_snapshots(&self, client: &Client) -> Infallible {
+    async fn publish_snapshots(&self, client: &Client) -> ! {
         loop {
             let (place, behind, error) = {
                 let books = self.books();

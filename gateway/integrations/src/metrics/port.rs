@@ -1,7 +1,6 @@
 //! Serves `/metrics` and the `/health` health check over plain HTTP, with access control and one request per connection.
 
 use std::{
-    convert::Infallible,
     net::{IpAddr, SocketAddr},
     sync::{
         Arc,
@@ -118,7 +117,7 @@ impl MetricsHandler {
                 };
                 let headers =
                     [(header::CACHE_CONTROL, "no-store"), (header::X_CONTENT_TYPE_OPTIONS, "nosniff")];
-                Ok::<_, Infallible>((headers, response).into_response())
+                Ok::<_, !>((headers, response).into_response())
             }
         });
         let mut http = http1::Builder::new();

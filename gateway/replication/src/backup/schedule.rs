@@ -48,10 +48,10 @@ impl State {
 
 /// Returns the most recent time at which this gateway's nightly backup check was due.
 pub(super) fn last_check_due(now: UnixMillis, zone: &TimeZone, gateway: GatewayId) -> Option<UnixMillis> {
-    let now = Timestamp::from_millisecond(i64::try_from(now.0).ok()?).ok()?.to_zoned(zone.clone());
+    let now = Timestamp::from_millisecond(i64::try_from(now.0).ok()?).ok()?.to_zoned_datetime(zone.clone());
     let minute = gateway.as_bytes().last().map_or(0, |byte| i8::try_from(byte % 120).unwrap_or_default());
     let time = civil::time(CHECK_HOUR + minute / 60, minute % 60, 0, 0);
-    let on = |date: civil::Date| date.to_datetime(time).to_zoned(zone.clone()).ok();
+    let on = |date: civil::Date| date.to_datetime(time).to_zoned_datetime(zone.clone()).ok();
     let today = on(now.date())?;
     let last = if today <= now { today } else { on(now.date().yesterday().ok()?)? };
     u64::try_from(last.timestamp().as_millisecond()).ok().map(UnixMillis)

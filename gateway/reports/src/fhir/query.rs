@@ -300,10 +300,11 @@ fn span(value: &str) -> Option<Range<u64>> {
         _ => return None,
     };
     let first = match zone {
-        Some(_) => date.parse::<Timestamp>().ok()?.to_zoned(TimeZone::UTC),
-        None => (date + rest).parse::<DateTime>().ok()?.to_zoned(TimeZone::system()).ok()?,
+        Some(_) => date.parse::<Timestamp>().ok()?.to_zoned_datetime(TimeZone::UTC),
+        None => (date + rest).parse::<DateTime>().ok()?.to_zoned_datetime(TimeZone::system()).ok()?,
     };
-    let ms = |time: &jiff::Zoned| u64::try_from(time.timestamp().as_millisecond()).unwrap_or_default();
+    let ms =
+        |time: &jiff::ZonedDateTime| u64::try_from(time.timestamp().as_millisecond()).unwrap_or_default();
     let (start, end) = (ms(&first), first.checked_add(length).map_or(u64::MAX, |end| ms(&end)));
     Some(match prefix {
         "eq" => start..end,

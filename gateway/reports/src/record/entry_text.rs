@@ -12,7 +12,7 @@ use gateway_model::{
     time::{dated, exactly, parsed},
     view::{EpisodeView, LimitsView, MessageKind, MessageState, MessageView, ObservedView, RecordEntryView},
 };
-use host::plain::local;
+use host::plain::local_datetime;
 use protocol::time::Readable;
 
 use super::{Entry, Head};
@@ -189,7 +189,7 @@ pub(super) fn about(head: &Head) -> String {
     let bound = |word, time: &Option<String>| time.as_ref().map(|time| format!(" {word} {}", exactly(time)));
     let span: String =
         [bound("from", &head.since), bound("until", &head.until)].into_iter().flatten().collect();
-    let zone = parsed(&head.time).and_then(local);
+    let zone = parsed(&head.time).and_then(local_datetime);
     let zone = zone.as_ref().and_then(|now| now.time_zone().iana_name()).unwrap_or("the gateway's machine");
     let clinic = head.clinic.as_ref().unwrap_or(&head.doctor);
     format!("Record{span} at {clinic}. Times are local to {zone}. Not a medical device.")

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, ops::Range};
 
 use gateway_model::view::{SignTrend, TrendView};
 use gateway_store::vitals::StoredSample;
-use host::plain::local;
+use host::plain::local_datetime;
 use protocol::{reading::Method, time::UnixMillis};
 
 use crate::signs::{SIGNS, value};
@@ -164,7 +164,7 @@ impl Summary {
         let by = |form: &str| {
             let mut rows: Vec<(String, Bucket)> = Vec::new();
             for (time, stretch) in &self.stretches {
-                let name = local(UnixMillis(*time)).map(|time| time.strftime(form).to_string());
+                let name = local_datetime(UnixMillis(*time)).map(|time| time.strftime(form).to_string());
                 let name = name.unwrap_or_default();
                 match rows.last_mut().filter(|(last, _)| *last == name) {
                     Some((_, last)) => last.join(stretch),

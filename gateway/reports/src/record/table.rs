@@ -13,7 +13,7 @@ use gateway_model::{
     time::parsed,
 };
 use gateway_store::vitals::StoredSample;
-use host::{plain::local, text::sanitise_line};
+use host::{plain::local_datetime, text::sanitise_line};
 use protocol::{
     id::DeviceId,
     reading::Measurement,
@@ -102,7 +102,8 @@ impl<W: Write> Table<W> {
         let Some(time) = time else { return };
         let minute = time.0 / 60_000;
         if self.minute.as_ref().is_none_or(|(known, _)| *known != minute) {
-            self.minute = local(time).map(|time| (minute, time.strftime("%Y-%m-%d %H:%M:").to_string()));
+            self.minute =
+                local_datetime(time).map(|time| (minute, time.strftime("%Y-%m-%d %H:%M:").to_string()));
         }
         if let Some((_, minute)) = &self.minute {
             write!(self.line, "{minute}{:02}", time.0 / 1_000 % 60).ok();

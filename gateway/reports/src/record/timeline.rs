@@ -14,7 +14,7 @@ use gateway_model::{
     view::ObservedView,
 };
 use gateway_store::vitals::StoredSample;
-use host::plain::local;
+use host::plain::local_datetime;
 use protocol::{time::UnixMillis, vitals::KnownQuantity};
 
 use super::{
@@ -113,7 +113,7 @@ impl<W: Write + Send> Timeline<W> {
     }
 
     fn row(&mut self, time: Option<UnixMillis>, texts: [&str; 4], rest: Vec<Cell>) -> io::Result<()> {
-        let offset = time.and_then(local).map(|time| f64::from(time.offset().seconds()) / 3_600.0);
+        let offset = time.and_then(local_datetime).map(|time| f64::from(time.offset().seconds()) / 3_600.0);
         let first = [self.patient.as_str().into(), time.into(), offset.into()];
         self.sheet.push(&first.into_iter().chain(texts.map(Cell::from)).chain(rest).collect::<Vec<_>>())
     }

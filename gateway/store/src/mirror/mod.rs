@@ -156,8 +156,6 @@ impl Mirror {
             self.commits.fetch_add(1, Ordering::AcqRel);
             return db.execute_batch("COMMIT");
         };
-        // Install the hook before every commit, because the connection may have been reopened.
-        db.wal_hook(Some(count_frames));
         FRAMES.set(0);
         db.execute_batch("COMMIT")?;
         if FRAMES.get() == 0 && !is_tidied {
@@ -232,9 +230,9 @@ impl Mirror {
     }
 }
 
-/// WAL hook that records the frame count. It replaces SQLite's default hook, so it must also run checkpoints.
+/// The writer's WAL hook, which records the frame count. It replaces SQLite's default hook, so it must also run checkpoints.
 #[expect(clippy::unnecessary_wraps, reason = "the hook's signature requires a Result")]
-fn count_frames(log: &Wal, frames: i32) -> rusqlite::Result<()> {
+pub(crate) fn count_frames(log: &mut Wal, frames: i32) -> rusqlite::Result<()> {
     FRAMES.set(frames.unsigned_abs().into());
     if frames >= CHECKPOINT {
         // A failed checkpoint does not affect the commit, and the next commit retries it.

@@ -90,7 +90,7 @@ async fn compaction_finishes_while_samples_arrive() {
     // Without a sample, compaction could finish before it has anything to write.
     store(1).await;
     let come = async {
-        for seq in 2.. {
+        for seq in 2..u64::MAX {
             store(seq).await;
         }
     };

@@ -261,7 +261,7 @@ fn row(screen: &Screen, message: &Message, is_chosen: bool, width: usize, now: N
         (false, true) => Style::new().add_modifier(Modifier::REVERSED),
         (false, false) => Style::new(),
     };
-    let when = Some(short_time(notice.created, now.wall)).filter(|_| when_width > 0).unwrap_or_default();
+    let when = if when_width > 0 { short_time(notice.created, now.wall) } else { String::new() };
     Line::styled(format!("{mark}{when:<when_width$}{text}{gap}{read:<read_width$}"), style)
 }
 

@@ -1,6 +1,6 @@
 //! The Wi-Fi control loop. The radio stays on its network except while the setup hotspot is open.
 
-use std::{convert::Infallible, future::pending, time::Duration};
+use std::{future::pending, time::Duration};
 
 use host::{Clock, entropy::system_rng};
 use protocol::pairing::network::NetworkCredentials;
@@ -76,12 +76,7 @@ impl Setup {
 
     /// Joins the user-entered network or the one received through pairing, whichever is newer, retrying until it
     /// succeeds.
-    async fn stay_connected(
-        &self,
-        radio: &impl Radio,
-        link: &mut Link,
-        mut error: Option<String>,
-    ) -> Infallible {
+    async fn stay_connected(&self, radio: &impl Radio, link: &mut Link, mut error: Option<String>) -> ! {
         let typed = self.folder.load_network().unwrap_or_else(|why| {
             error = Some(format!("Press the button and enter the network again: {why}."));
             None
@@ -94,7 +89,7 @@ impl Setup {
                 link.network = None;
             }
             self.publish_status(State::Waiting, None, None, error);
-            return pending().await;
+            pending().await
         };
         if !link.is_up || link.network.as_ref() != Some(&network) {
             self.publish_status(State::Joining, Some(&network), None, error.clone());

@@ -188,13 +188,13 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Monotonic> {
         let connection = match &self.line.state {
-            State::Waiting(at) => Some(*at).filter(|_| is_connecting(self.mode)),
+            State::Waiting(at) => is_connecting(self.mode).then_some(*at),
             State::Dialing => None,
             State::Pairing { endpoint, .. } => endpoint.poll_timeout(),
             State::Session(endpoint) => endpoint.poll_timeout(),
         };
         let upload = self.upload.filter(|_| self.line.is_established());
-        let validating = Some(self.line.validating).filter(|_| self.mode == Mode::Validating);
+        let validating = (self.mode == Mode::Validating).then_some(self.line.validating);
         #[cfg(feature = "provisioning")]
         let validating = self.test_due().or(validating);
         let window = self.window.as_ref().map(|window| window.until);

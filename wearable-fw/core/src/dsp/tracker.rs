@@ -10,7 +10,6 @@
 #![expect(
     clippy::indexing_slicing,
     clippy::cast_possible_truncation,
-    clippy::needless_range_loop,
     reason = "loops over spectrum bins have constant bounds; probabilities sum to at most `ONE`, and products are rescaled before casting"
 )]
 

@@ -86,7 +86,6 @@ struct Devices<'a> {
 ///
 /// # Errors
 /// An [`ExitError`] if the keys are unusable, or either side rejects the first connection.
-#[must_use]
 pub fn run<'a>(config: &'a Config, lines: &'a EventLines) -> LocalBoxed<'a, anyhow::Result<()>> {
     Box::pin(async move {
         let mut signals = Signals::listen(false)?;

@@ -111,7 +111,8 @@ fn resampling_preserves_heart_rate() {
     }
     let ecg: Vec<i32> = signals.iter().flat_map(|second| second.ecg.clone()).collect();
     let light: Vec<[i32; 2]> = signals.iter().flat_map(|second| second.light.clone()).collect();
-    for (second, (ecg, light)) in signals.into_iter().zip(ecg.chunks_exact(300).zip(light.chunks_exact(125)))
+    for (second, (ecg, light)) in
+        signals.into_iter().zip(ecg.as_chunks::<300>().0.iter().zip(light.as_chunks::<125>().0))
     {
         let signals = Signals { ecg: ecg.to_vec(), light: light.to_vec(), ..second };
         let Sensed { second, red, ecg, .. } = bench.next_second(&signals);

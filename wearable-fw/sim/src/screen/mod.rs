@@ -91,7 +91,7 @@ pub async fn show(mut device: Device, form: OutputMode) -> anyhow::Result<Result
         let state: DeviceState = device.state.borrow_and_update().clone();
         let screen =
             Screen { state, message: message.clone(), typed: typed.clone(), is_provisioning, colours };
-        let news_now = Some(&*message).filter(|_| std::mem::take(&mut is_news));
+        let news_now = std::mem::take(&mut is_news).then_some(&*message);
         face.show(&screen, news_now).context("cannot draw")?;
         tokio::select! {
             ended = &mut device.task => return ended.context("the device failed"),

@@ -68,7 +68,7 @@ impl Api {
         );
         let dates: BTreeSet<_> = table.rows().filter_map(|row| row.date("date").ok().flatten()).collect();
         let current = self.ward.personnel().timetables();
-        let now = host::plain::local(self.ward.now().wall).unwrap_or_default().datetime();
+        let now = host::plain::local_datetime(self.ward.now().wall).unwrap_or_default().datetime();
         for (name, (last, new)) in rotas {
             let old = current.iter().find(|known| known.kind == HoursKind::Rota && known.who == name);
             let old = old.and_then(|old| old.hours.parse::<Hours>().ok());

@@ -3,7 +3,7 @@
 use std::{
     fmt::{Debug, Write as _},
     io::{BufRead, BufReader, Read, Write as _},
-    path::{Path, PathBuf},
+    path::PathBuf,
     process::{Child, Command, Stdio},
     sync::{Arc, Condvar, LazyLock, Mutex, MutexGuard},
     thread::JoinHandle,
@@ -26,8 +26,7 @@ static PROGRAMS: LazyLock<PathBuf> = LazyLock::new(|| match std::env::var_os("VI
 
 /// Runs `cargo build` with this test's profile and returns the output directory.
 pub(crate) fn cargo_build(what: &[&str]) -> PathBuf {
-    let test = std::env::current_exe().unwrap();
-    let folder = test.parent().and_then(Path::parent).expect("the test executable is in TARGET/PROFILE/deps");
+    let folder = prerequisites::profile_directory().unwrap();
     let profile = match folder.file_name().and_then(|name| name.to_str()).unwrap() {
         "debug" => "dev",
         other => other,
@@ -36,7 +35,7 @@ pub(crate) fn cargo_build(what: &[&str]) -> PathBuf {
     for message in build.exec().expect("cannot run cargo") {
         message.expect("the build failed");
     }
-    folder.to_owned()
+    folder
 }
 
 /// Returns the path of a program under test.

@@ -367,7 +367,7 @@ async fn unaccepted_alarm_repeats_under_any_rota_and_quiet_hours() {
             }
             assert!(nurses.iter().any(|nurse| nurse.rang.is_some()), "no phone rang: {case}");
             let gaps = clinic.coverage().uncovered.map(|hours| hours.parse::<Hours>().unwrap());
-            let gap = gaps.and_then(|gaps| gaps.began(host::plain::local(now).unwrap().datetime()));
+            let gap = gaps.and_then(|gaps| gaps.began(host::plain::local_datetime(now).unwrap().datetime()));
             assert_eq!(gap.is_none(), is_covered, "{case}");
             clinic.wait(30).await;
         }

@@ -12,7 +12,7 @@ use gateway_model::{
     person::Person,
     view::{ClinicView, FactsView},
 };
-use host::plain::local;
+use host::plain::local_datetime;
 use jiff::civil::Date;
 use protocol::{
     id::PatientId,
@@ -145,7 +145,7 @@ impl Directory {
 /// Whether a patient is too young for NEWS2. A patient with no date of birth counts as an adult.
 pub fn is_child(born: Option<&str>, now: UnixMillis) -> bool {
     let born = born.and_then(|born| born.parse::<Date>().ok());
-    let today = local(now).map(|now| now.date());
+    let today = local_datetime(now).map(|now| now.date());
     born.zip(today).is_some_and(|(born, today)| {
         let birthday = (born.month(), born.day());
         let years = today.year() - born.year() - i16::from((today.month(), today.day()) < birthday);

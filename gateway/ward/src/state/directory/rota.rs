@@ -8,7 +8,7 @@ use gateway_store::{
     channels::Timetable,
     staff::{Duty, key},
 };
-use host::plain::local;
+use host::plain::local_datetime;
 use jiff::civil::DateTime;
 use protocol::time::{Now, UnixMillis};
 
@@ -16,7 +16,7 @@ use super::Directory;
 
 /// Returns the start of the timetable's current period, or `None` if `now` is outside its hours.
 pub(crate) fn current_period_start(timetable: &Timetable, now: UnixMillis) -> Option<DateTime> {
-    timetable.hours.began(local(now)?.datetime())
+    timetable.hours.began(local_datetime(now)?.datetime())
 }
 
 impl Directory {
@@ -56,8 +56,9 @@ impl Directory {
         // A member without a rota stays on duty at all hours.
         let is_covered = for_ward.any(|duty| self.rotas().all(|rota| rota.member != duty.member));
         let rotas: Vec<&Hours> = self.rotas().map(|rota| &rota.hours).collect();
-        let uncovered =
-            local(now).filter(|_| !is_covered).and_then(|now| Hours::uncovered(&rotas, now.datetime()));
+        let uncovered = local_datetime(now)
+            .filter(|_| !is_covered)
+            .and_then(|now| Hours::uncovered(&rotas, now.datetime()));
         let clinicians = self.clinicians();
         let has_channel =
             |name: &String| self.staff.contacts.iter().any(|contact| contact.member == key(name));

@@ -23,7 +23,7 @@ impl Scene {
     }
 
     pub(super) fn skip_to_midnight(&self) {
-        let now = host::plain::local(self.ward.now().wall).unwrap();
+        let now = host::plain::local_datetime(self.ward.now().wall).unwrap();
         self.skip(
             now.duration_until(&now.tomorrow().unwrap().start_of_day().unwrap()).unsigned_abs().as_secs(),
         );
