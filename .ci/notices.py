@@ -23,13 +23,8 @@ def cargo(*arguments: str) -> str:
 
 def linked(*selection: str) -> set[tuple[str, str]]:
     """Returns the name and version of each crate in a build, without build tools and tests."""
-
-    def tree(edges: str) -> set[tuple[str, str]]:
-        lines = cargo("tree", f"--edges={edges}", "--prefix=none", *selection)
-        return set(re.findall(r"^(\S+) v(\S+)", lines, re.MULTILINE))
-
-    # A `-src` crate is a build dependency, but the C library that it holds is linked.
-    return tree("normal,no-proc-macro") | {crate for crate in tree("normal,build") if crate[0].endswith("-src")}
+    tree = cargo("tree", "--edges=normal,no-proc-macro", "--prefix=none", *selection)
+    return set(re.findall(r"^(\S+) v(\S+)", tree, re.MULTILINE))
 
 
 def licence_texts(package: Package) -> list[str]:

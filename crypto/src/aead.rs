@@ -5,6 +5,9 @@
 use alloc::vec::Vec;
 use core::fmt;
 
+// Cargo cannot drop a dependency when a feature is on, and would warn that it is unused.
+#[cfg(feature = "aws-lc")]
+use ::aes_gcm as _;
 #[cfg(feature = "aws-lc")]
 use aws_lc as aes_gcm;
 #[cfg(not(feature = "aws-lc"))]

@@ -11,6 +11,9 @@
 /* Replication and erasure access database pages. */
 #define SQLITE_ENABLE_DBPAGE_VTAB 1
 
+/* Give each connection its own cache. In a shared cache that is full, a reader retains no page. */
+#undef SQLITE_ENABLE_MEMORY_MANAGEMENT
+
 /* The store does not use these, and they take a quarter of the compile time. */
 #undef SQLITE_ENABLE_DBSTAT_VTAB
 #undef SQLITE_ENABLE_FTS3

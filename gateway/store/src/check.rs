@@ -85,7 +85,7 @@ impl Check {
     /// during the check. The next start then repeats it.
     pub(crate) fn run(
         &self,
-        db: &mut Connection,
+        db: &Connection,
         doctor: &DoctorId,
         integrity: &Sender<Integrity>,
         closing: Arc<AtomicBool>,
@@ -115,7 +115,7 @@ impl Check {
 
     fn check_tables(
         &self,
-        db: &mut Connection,
+        db: &Connection,
         integrity: &Sender<Integrity>,
         closing: Arc<AtomicBool>,
     ) -> Result<()> {

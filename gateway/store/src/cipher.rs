@@ -8,7 +8,7 @@ use rusqlite::{Connection, ErrorCode, OpenFlags, config::DbConfig};
 use rusqlite_migration::{M, Migrations, SchemaVersion};
 use zeroize::Zeroizing;
 
-use crate::{Result, StoreError, mirror};
+use crate::{Result, StoreError};
 
 /// The key that encrypts a database.
 pub(crate) type Key = Secret<purpose::DatabaseKey>;
@@ -88,7 +88,6 @@ fn is_full(database: &Path) -> bool {
 fn open_writer(path: &Path, key: &Key) -> Result<Connection> {
     let mut db = open(path, key, OpenFlags::SQLITE_OPEN_CREATE)?;
     journal_mode(&db, "wal")?;
-    db.wal_hook(Some(mirror::count_frames))?;
     // In WAL mode, FULL syncs every commit, so a power cut cannot lose acknowledged writes. The size limit shrinks a
     // WAL that grew during a long read.
     db.execute_batch(
@@ -135,6 +134,25 @@ pub(crate) fn reopen_if_broken(db: &mut Connection, open: impl Fn() -> Result<Co
     {
         *db = sound;
     }
+}
+
+/// Fails if this connection has read a damaged page. SQLCipher returns zeros for a page that fails to decrypt, and
+/// reports the failure only at the next page access. So call this before trusting a series of reads.
+pub(crate) fn check_decrypted(db: &Connection) -> Result<()> {
+    // This statement must not be cached, because SQLCipher evaluates it while preparing it.
+    if db.query_row("PRAGMA cipher_status", [], |row| row.get::<_, String>(0))? == "1" {
+        Ok(())
+    } else {
+        Err(StoreError::Corrupt("a page failed its integrity check".into()))
+    }
+}
+
+/// Reads a decrypted database page.
+pub(crate) fn page(db: &Connection, number: u32) -> Result<Vec<u8>> {
+    let mut page = db.prepare_cached("SELECT data FROM sqlite_dbpage WHERE pgno = ?1")?;
+    let page = page.query_row([number], |row| row.get(0))?;
+    check_decrypted(db)?;
+    Ok(page)
 }
 
 /// Whether the key opens the database, which must exist and be closed.
@@ -218,7 +236,10 @@ fn pragma_key(db: &Connection, name: &str, key: &Key) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
+    use crate::{ReadTx, WriteTx};
 
     #[test]
     fn migrations_are_valid() {
@@ -234,6 +255,28 @@ mod tests {
         assert!(
             !Connection::open_in_memory().unwrap().query_row(sql, [], |row| row.get::<_, bool>(0)).unwrap()
         );
+    }
+
+    #[test]
+    fn damaged_page_is_never_read_as_zeros() {
+        let folder = tempfile::tempdir().unwrap();
+        let (path, key) = (folder.path().join("ward.db"), Secret::new([7; 32]));
+        let db = writer(&path, &key).unwrap();
+        db.execute_batch("CREATE TABLE long AS SELECT randomblob(6000) AS value").unwrap();
+        let last: u32 = db.query_row("PRAGMA page_count", [], |row| row.get(0)).unwrap();
+        drop(db);
+        // The last page holds the end of the value.
+        let mut bytes = fs::read(&path).unwrap();
+        *bytes.iter_mut().nth_back(1_000).unwrap() ^= 1;
+        fs::write(&path, bytes).unwrap();
+
+        let doctor = "D001".parse().unwrap();
+        let value = |tx: &ReadTx<'_>| tx.value::<Vec<u8>>("SELECT value FROM long", []).map(drop);
+        let (reads, writes) = (reader(&path, &key).unwrap(), writer(&path, &key).unwrap());
+        writes.execute_batch("BEGIN IMMEDIATE").unwrap();
+        assert_matches!(ReadTx::new(&reads, &doctor).in_snapshot(value), Err(StoreError::Corrupt(_)));
+        assert_matches!(WriteTx::new(&writes, &doctor).in_savepoint(|tx| value(tx)), Err(_));
+        assert_matches!(page(&reader(&path, &key).unwrap(), last), Err(StoreError::Corrupt(_)));
     }
 
     #[test]

@@ -158,9 +158,8 @@ impl Store {
     /// [`StoreError::WrongKey`]; [`StoreError::Newer`] if a later version wrote it; an I/O error on either disk.
     pub fn copy_at(&self, path: &Path, key: &Key, stop: &Arc<AtomicBool>) -> Result<BackupDatabase> {
         let (gateway, db) = (cipher::reader(&self.place.0, &self.place.1)?, cipher::copy(path, key)?);
-        let mut copy =
-            BackupDatabase { gateway, db, stop: Arc::clone(stop), damaged: Arc::clone(&self.damaged) };
-        for db in [&mut copy.gateway, &mut copy.db] {
+        let copy = BackupDatabase { gateway, db, stop: Arc::clone(stop), damaged: Arc::clone(&self.damaged) };
+        for db in [&copy.gateway, &copy.db] {
             let stop = Arc::clone(stop);
             db.progress_handler(STEPS, Some(move || stop.load(Ordering::Relaxed)))?;
         }
@@ -271,6 +270,7 @@ impl BackupDatabase {
         // An erasure during a full comparison redacts journal rows, which only the next attempt can apply.
         let brought = self
             .update_rows(whole, now)
+            .and_then(|outcome| cipher::check_decrypted(&self.gateway).map(|()| outcome))
             .or_else(|error| if last_erasure()? > before { Ok(None) } else { Err(error) });
         let is_done = matches!(brought, Ok(Some(_)));
         let ended = self.db.execute_batch(if is_done { "COMMIT" } else { "ROLLBACK" });

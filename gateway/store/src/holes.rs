@@ -7,7 +7,11 @@ use std::{fs::File, time::Duration};
 use rusqlite::Connection;
 use rustix::fs::{FallocateFlags, fallocate};
 
-use crate::{Result, cipher::BUSY_LIMIT, error::unavailable};
+use crate::{
+    Result,
+    cipher::{self, BUSY_LIMIT},
+    error::unavailable,
+};
 
 const PAGE: u64 = 4_096;
 /// Minimum number of newly freed pages worth reclaiming (16 MB).
@@ -64,8 +68,7 @@ impl Holes {
 /// Returns at least `count` of the most recently freed pages, if there are that many. Trunk pages are excluded, because
 /// they hold the freelist itself.
 pub(crate) fn newest_free(db: &Connection, count: u64) -> Result<Vec<u64>> {
-    let mut page = db.prepare_cached("SELECT data FROM sqlite_dbpage WHERE pgno = ?1")?;
-    let mut read = |number: u32| page.query_row([number], |row| row.get::<_, Vec<u8>>(0));
+    let read = |number| cipher::page(db, number);
     let number = |page: &[u8], at: usize| {
         page.get(at..).and_then(<[u8]>::first_chunk).map_or(0, |bytes| u32::from_be_bytes(*bytes))
     };

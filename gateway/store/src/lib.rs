@@ -228,11 +228,10 @@ impl Store {
             worker::read("store-upkeep", reader.clone(), doctor.clone(), upkeep_queue)?,
         ];
         if let Some(check) = check {
-            let (mut db, integrity, closing) = (reader()?, integrity_sender.clone(), Arc::clone(&closing));
+            let (db, integrity, closing) = (reader()?, integrity_sender.clone(), Arc::clone(&closing));
             let doctor = doctor.clone();
-            beside.push(worker::spawn("store-checker", move || {
-                check.run(&mut db, &doctor, &integrity, closing);
-            })?);
+            beside
+                .push(worker::spawn("store-checker", move || check.run(&db, &doctor, &integrity, closing))?);
         }
         let vitality = HealthTracker::new(health_sender, integrity_sender);
         let writer = worker::Writer {

@@ -13,7 +13,7 @@ use protocol::id::{DeviceId, DoctorId};
 use rusqlite::{Connection, OptionalExtension, Params, Row, types::FromSql};
 
 use crate::{
-    Result, StoreError, reserve,
+    Result, StoreError, cipher, reserve,
     sample_files::{DamagedFiles, Skipped},
 };
 
@@ -50,8 +50,15 @@ impl<'a> ReadTx<'a> {
     pub(crate) fn in_snapshot<T>(&self, job: impl FnOnce(&Self) -> Result<T>) -> Result<T> {
         self.db.execute_batch("BEGIN")?;
         let result = catch_panic(|| job(self));
-        self.db.execute_batch("ROLLBACK")?;
+        self.end_snapshot(result.is_ok())?;
         result
+    }
+
+    /// Ends the snapshot, and rejects a successful job that has read a damaged page.
+    fn end_snapshot(&self, has_succeeded: bool) -> Result<()> {
+        let checked = if has_succeeded { cipher::check_decrypted(self.db) } else { Ok(()) };
+        self.db.execute_batch("ROLLBACK")?;
+        checked
     }
 
     /// Runs a query and decodes its first row, if any.

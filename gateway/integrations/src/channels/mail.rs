@@ -257,6 +257,12 @@ mod tests {
         }
     }
 
+    #[test]
+    fn sender_domain_may_have_an_underscore() {
+        let settings = json!({"server": "smtp://127.0.0.1", "from": "ward@my_clinic.invalid"});
+        Mail::of(&serde_json::from_value(settings).unwrap()).unwrap();
+    }
+
     #[tokio::test]
     async fn recipients_of_one_alarm_share_a_rejected_login() {
         let (listener, logins) =

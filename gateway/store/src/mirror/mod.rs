@@ -29,7 +29,7 @@ pub use self::{
     replica::Replica,
     tap::{Snapshot, Tap},
 };
-use crate::{ReadTx, Result, blocks};
+use crate::{ReadTx, Result, blocks, cipher};
 
 const PAGE: usize = 4_096;
 /// Bytes of SQLite content per page. The rest is cipher metadata, which differs between servers.
@@ -156,6 +156,8 @@ impl Mirror {
             self.commits.fetch_add(1, Ordering::AcqRel);
             return db.execute_batch("COMMIT");
         };
+        // Install the hook before every commit, because the connection may have been reopened.
+        db.wal_hook(Some(count_frames));
         FRAMES.set(0);
         db.execute_batch("COMMIT")?;
         if FRAMES.get() == 0 && !is_tidied {
@@ -230,9 +232,9 @@ impl Mirror {
     }
 }
 
-/// The writer's WAL hook, which records the frame count. It replaces SQLite's default hook, so it must also run checkpoints.
+/// WAL hook that records the frame count. It replaces SQLite's default hook, so it must also run checkpoints.
 #[expect(clippy::unnecessary_wraps, reason = "the hook's signature requires a Result")]
-pub(crate) fn count_frames(log: &mut Wal, frames: i32) -> rusqlite::Result<()> {
+fn count_frames(log: &Wal, frames: i32) -> rusqlite::Result<()> {
     FRAMES.set(frames.unsigned_abs().into());
     if frames >= CHECKPOINT {
         // A failed checkpoint does not affect the commit, and the next commit retries it.
@@ -266,8 +268,7 @@ fn page_count(db: &Connection) -> Result<u32> {
 
 /// Reads the [`CONTENT`] bytes of a database page.
 fn content(db: &Connection, number: u32) -> Result<Vec<u8>> {
-    let mut page = db.prepare_cached("SELECT data FROM sqlite_dbpage WHERE pgno = ?1")?;
-    let mut page: Vec<u8> = page.query_row([number], |row| row.get(0))?;
+    let mut page = cipher::page(db, number)?;
     page.truncate(CONTENT);
     Ok(page)
 }
