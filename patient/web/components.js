@@ -25,7 +25,7 @@ const ICONS = {
 };
 const PAGE = 30;
 
-/** @typedef {keyof ICONS} Icon */
+/** @typedef {keyof typeof ICONS} Icon */
 
 /** @param {Icon} name */
 export const icon = (name) => drawing("icon", "0 0 24 24", ICONS[name]);

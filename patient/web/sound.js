@@ -14,7 +14,7 @@ let audio;
 
 export const isBlocked = () => audio?.state !== "running";
 
-/** @param {keyof TUNES} tune */
+/** @param {keyof typeof TUNES} tune */
 export function play(tune) {
   if (tune === "urgent" && navigator.userActivation?.hasBeenActive) navigator.vibrate?.([600, 200, 600, 200, 600]);
   if (!audio || isBlocked()) return;
@@ -30,7 +30,7 @@ export function play(tune) {
   }
 }
 
-/** @param {keyof TUNES} tune */
+/** @param {keyof typeof TUNES} tune */
 export async function unblockAndPlay(tune) {
   await audio?.resume();
   play(tune);

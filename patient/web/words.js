@@ -9,7 +9,7 @@ import { update } from "./state.js";
 
 export const CATALOGUES = { en, de };
 
-/** @type {keyof CATALOGUES} */
+/** @type {keyof typeof CATALOGUES} */
 export let language = "en";
 /** The browser's variant of the language, which decides how times are written. */
 let locale = "en";
@@ -17,7 +17,7 @@ let locale = "en";
 /** Uses `chosen`, or else the first of the browser's languages that has a catalogue. @param {string} [chosen] */
 export function setLanguage(chosen) {
   const codes = [chosen, ...navigator.languages].map((tag) => tag?.slice(0, 2) ?? "");
-  language = /** @type {keyof CATALOGUES} */ (codes.find((code) => Object.hasOwn(CATALOGUES, code)) ?? "en");
+  language = /** @type {keyof typeof CATALOGUES} */ (codes.find((code) => Object.hasOwn(CATALOGUES, code)) ?? "en");
   locale = navigator.languages.find((tag) => tag.startsWith(language)) ?? language;
   document.documentElement.lang = language;
   update();

@@ -50,7 +50,7 @@ export async function call(path, body) {
     throw new Refused("not_reached", t("not_reached"));
   }
   const text = await response.text();
-  let answer = null;
+  let answer;
   try {
     answer = text === "" ? null : JSON.parse(text);
   } catch {

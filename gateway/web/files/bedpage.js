@@ -218,7 +218,7 @@ export function bedPage(main, id, tab) {
       h("dt", {}, t("part.devices")), h("dd", {}, known.wearables.join(", ") || t("nothing"))),
     may("pair") && h("div", { class: "buttons" }, h("button", { onclick: () => pairing(id, "patient") }, t("pair.computer")), h("button", { onclick: () => pairing(id, "wearable") }, t("pair.wearable"))));
     // A technician receives no entries.
-    sections.tab("notes")?.toggleAttribute("hidden", entries.element.hidden);
+    sections.tab("notes")?.toggleAttribute("hidden", Boolean(entries.element.hidden));
     if (!person) return;
     const lines = /** @type {const} */ (["room", "phone", "notes"]).filter((key) => known[key]).map((key) => [t(`person.${key}`), known[key]]);
     fill(person, h("h2", {}, t("person")), h("dl", { class: "facts" }, lines.flatMap(([key, value]) => [h("dt", {}, key), h("dd", {}, value)])),

@@ -193,7 +193,7 @@ function tile(id, resized) {
     blood.hidden = !both.textContent;
     further.hidden = blood.hidden && !unusual.textContent;
     waves.hidden = hasNoSignals(id) || bed.without === "no_wearable";
-    element.classList.toggle("trends", isTrending && bed.without !== "no_wearable" && canvas.hidden && signal.hidden);
+    element.classList.toggle("trends", Boolean(isTrending && bed.without !== "no_wearable" && canvas.hidden && signal.hidden));
     // The "no name" label shares its space with alarm text, which takes priority.
     nameless.hidden = !wantsName(bed) || needs(bed).length > 0 || question(bed) !== "";
   }
