@@ -79,7 +79,7 @@ const STRIPS: StripSetup =
     StripSetup { region: EEPROM - 0x20000..EEPROM, ecg_hz: signals::ECG_HZ, seconds: 32 };
 /// Upload limits that fit the heap ([`memory::ARENA_BYTES`]). A sample takes 0.3 KB encoded and 2 KB decoded.
 const LIMITS: Limits = Limits { in_flight: 2, samples_per_batch: 2, batch_bytes: 1_024 };
-/// Cipher suites in order of preference. Suite 4 is omitted because its key exchange needs 48 KB of stack (measured by
+/// Cipher suites in order of preference. Suite 4 is omitted because its key exchange needs 54 KB of stack (measured by
 /// `src/bin/suite4.rs`), more than this board can spare.
 const SUITES: [Suite; 2] = [Suite::Ascon, Suite::Wearable];
 /// Ticks between status lines on the console.
@@ -118,7 +118,7 @@ fn main() -> ! {
 
 #[inline(never)]
 fn start_sensors(bus: &'static Bus) -> &'static mut Sensors<Master> {
-    let sensors = needed(Sensors::new(bus), "signal processing rejects the sensors' sample rates");
+    let sensors = needed(Sensors::new(bus), "unsupported sensor sample rates");
     SENSORS.uninit().write(sensors)
 }
 
