@@ -61,7 +61,7 @@ impl PrimaryWatch {
     /// Reads the notification servers that were set up in the web interface, like [`Self::contacts`].
     pub async fn services(&self) -> Option<Vec<ServiceSettings>> {
         self.contacts(Vec::new()).await.ok()?;
-        lock(&self.0.staff).as_ref().map(|staff| staff.services().to_vec())
+        lock(&self.0.services).clone()
     }
 
     /// Reads whom to notify on channels of these `kinds`. If the disk fails or stalls, uses the staff as last read.

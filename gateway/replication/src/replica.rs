@@ -12,6 +12,7 @@ use std::{
 use crypto::{Secret, purpose};
 use gateway_model::{
     actor::Actor,
+    configuration::ServiceSettings,
     event::rfc3339,
     exit::{configuration, failed, unavailable},
     journal::JournalEvent,
@@ -90,6 +91,8 @@ pub(crate) struct Follower {
     seen: Mutex<LinkState>,
     /// The staff as last read, so that outage notifications do not depend on the disk.
     pub(crate) staff: Mutex<Option<StoredStaff>>,
+    /// The stored settings of the notification servers, as last read.
+    pub(crate) services: Mutex<Option<Vec<ServiceSettings>>>,
     pub(crate) ends: Notify,
 }
 
@@ -208,6 +211,7 @@ impl ReplicaServer {
                 settles: Condvar::new(),
                 seen: Mutex::new(seen),
                 staff: Mutex::default(),
+                services: Mutex::default(),
                 ends: Notify::new(),
             });
             follower.read_staff().ok();
@@ -276,12 +280,17 @@ impl Follower {
         Replica::open(&self.folder.join(DATABASE), &self.key, &self.doctor)
     }
 
-    /// Refreshes `staff`. Fails with [`StoreError::Closed`] during a failover or shutdown.
+    /// Refreshes `staff` and `services`. Fails with [`StoreError::Closed`] during a failover or shutdown.
     pub(crate) fn read_staff(&self) -> Result<(), StoreError> {
         // The lock keeps a new connection or a failover from changing the file meanwhile.
         let state = self.write_state();
         state.ensure_open().map_err(|_| StoreError::Closed)?;
-        let staff = self.replica()?.tables(|tables| StoredStaff::read(tables))?;
+        let replica = self.replica()?;
+        // Read separately, because the settings may be damaged, or absent if the primary runs an earlier version.
+        if let Ok(services) = replica.tables(|tables| tables.setting()) {
+            *lock(&self.services) = Some(services);
+        }
+        let staff = replica.tables(|tables| StoredStaff::read(tables))?;
         *lock(&self.staff) = Some(staff);
         Ok(())
     }
@@ -423,6 +432,8 @@ impl Follower {
 mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};
 
+    use gateway_model::configuration::ServiceKind;
+
     use super::*;
 
     #[derive(Debug)]
@@ -438,12 +449,10 @@ mod tests {
         }
     }
 
-    #[test]
-    fn replica_stuck_in_a_write_detects_an_outage_and_finds_its_recipients() {
-        static TIME: Seconds = Seconds(AtomicU64::new(0));
-        let (folder, key) = (tempfile::tempdir().unwrap(), Secret::new([1; 32]));
-        std::fs::write(folder.path().join(DATABASE), "").unwrap();
-        Replica::prepare(&folder.path().join(DATABASE), &key).unwrap();
+    fn follower(folder: &Path, clock: Clock) -> Follower {
+        let key = Secret::new([1; 32]);
+        std::fs::write(folder.join(DATABASE), "").unwrap();
+        Replica::prepare(&folder.join(DATABASE), &key).unwrap();
         let follows = ReplicaRecord {
             listen: ([127, 0, 0, 1], 0).into(),
             whole_until: None,
@@ -459,18 +468,49 @@ mod tests {
             secret: Some(Secret::new([2; 32])),
             code: None,
         };
-        let watch = PrimaryWatch(Arc::new(Follower {
+        Follower {
             doctor: "D001".parse().unwrap(),
-            folder: folder.path().into(),
+            folder: folder.into(),
             has: Vec::new(),
-            clock: Clock::start_by(&TIME),
+            clock,
             key,
             holding: Mutex::default(),
             settles: Condvar::new(),
             seen: Mutex::new(seen),
             staff: Mutex::default(),
+            services: Mutex::default(),
             ends: Notify::new(),
-        }));
+        }
+    }
+
+    #[test]
+    fn damaged_settings_do_not_replace_the_notification_servers() {
+        let folder = tempfile::tempdir().unwrap();
+        let (follower, path) = (follower(folder.path(), Clock::start()), folder.path().join(DATABASE));
+        let name = "x".repeat(6_000) + "the last page";
+        let services =
+            vec![ServiceSettings { kind: ServiceKind::Ntfy, name, values: [].into_iter().collect() }];
+        follower.replica().unwrap().tables(|tables| tables.save_setting(&services)).unwrap();
+        follower.read_staff().unwrap();
+
+        let db = rusqlite::Connection::open(&path).unwrap();
+        db.execute_batch(&format!("PRAGMA key = \"x'{}'\"", "01".repeat(32))).unwrap();
+        let sql = "SELECT pgno FROM sqlite_dbpage WHERE instr(data, CAST('the last page' AS BLOB))";
+        let page: u32 = db.query_row(sql, [], |row| row.get(0)).unwrap();
+        drop(db);
+        let mut bytes = std::fs::read(&path).unwrap();
+        bytes[page as usize * 4_096 - 1_000] ^= 1;
+        std::fs::write(&path, bytes).unwrap();
+
+        follower.read_staff().unwrap();
+        assert_eq!(*lock(&follower.services), Some(services));
+    }
+
+    #[test]
+    fn replica_stuck_in_a_write_detects_an_outage_and_finds_its_recipients() {
+        static TIME: Seconds = Seconds(AtomicU64::new(0));
+        let folder = tempfile::tempdir().unwrap();
+        let watch = PrimaryWatch(Arc::new(follower(folder.path(), Clock::start_by(&TIME))));
         watch.0.read_staff().unwrap();
 
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();

@@ -267,11 +267,17 @@ impl BackupDatabase {
             || self.gateway.query_row("SELECT max(n) FROM erased", [], |row| row.get::<_, Option<i64>>(0));
         let before = last_erasure()?;
         self.db.execute_batch("BEGIN IMMEDIATE")?;
-        // An erasure during a full comparison redacts journal rows, which only the next attempt can apply.
-        let brought = self
-            .update_rows(whole, now)
-            .and_then(|outcome| cipher::check_decrypted(&self.gateway).map(|()| outcome))
-            .or_else(|error| if last_erasure()? > before { Ok(None) } else { Err(error) });
+        let updated = self.update_rows(whole, now);
+        let brought = match cipher::check_decrypted(&self.gateway) {
+            // Not `Corrupt`, which the caller would take for damage to the backup.
+            Err(StoreError::Corrupt(_)) => Err(StoreError::Unavailable(
+                "the gateway's own database is damaged; stop the gateway and restore the backup".into(),
+            )),
+            // An erasure during a full comparison redacts journal rows, which only the next attempt can apply.
+            checked => checked
+                .and(updated)
+                .or_else(|error| if last_erasure()? > before { Ok(None) } else { Err(error) }),
+        };
         let is_done = matches!(brought, Ok(Some(_)));
         let ended = self.db.execute_batch(if is_done { "COMMIT" } else { "ROLLBACK" });
         if is_done {

@@ -50,13 +50,13 @@ impl<'a> ReadTx<'a> {
     pub(crate) fn in_snapshot<T>(&self, job: impl FnOnce(&Self) -> Result<T>) -> Result<T> {
         self.db.execute_batch("BEGIN")?;
         let result = catch_panic(|| job(self));
-        self.end_snapshot(result.is_ok())?;
+        self.end_snapshot()?;
         result
     }
 
-    /// Ends the snapshot, and rejects a successful job that has read a damaged page.
-    fn end_snapshot(&self, has_succeeded: bool) -> Result<()> {
-        let checked = if has_succeeded { cipher::check_decrypted(self.db) } else { Ok(()) };
+    /// Ends the snapshot, and fails if the job has read a damaged page, which also explains any error of the job.
+    fn end_snapshot(&self) -> Result<()> {
+        let checked = cipher::check_decrypted(self.db);
         self.db.execute_batch("ROLLBACK")?;
         checked
     }

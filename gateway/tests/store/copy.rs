@@ -1,7 +1,9 @@
 //! Tests that the backup database equals the gateway's after each copy, and that copies are incremental.
 
 use std::{
+    assert_matches,
     collections::BTreeMap,
+    os::unix::fs::FileExt,
     path::PathBuf,
     sync::{Arc, atomic::AtomicBool},
 };
@@ -324,6 +326,25 @@ async fn aborted_or_incomplete_copy_leaves_the_backup_unchanged() {
     stop.store(true, std::sync::atomic::Ordering::Relaxed);
     copy.bring(true, NOW).unwrap_err();
     drop(copy);
+    assert_eq!(rows(&opened(&both.other.database(), 9)), before);
+}
+
+#[tokio::test]
+async fn damage_to_the_gateway_is_reported_and_leaves_the_backup_unchanged() {
+    let both = StoreWithBackup::new().await;
+    let db = both.folder.raw_connection();
+    let content = format!("\"{}the last page\"", "x".repeat(6_000));
+    db.execute("INSERT INTO clinic_settings VALUES ('long', ?1)", [content]).unwrap();
+    db.execute_batch("PRAGMA wal_checkpoint(TRUNCATE)").unwrap();
+    both.update_backup(false);
+    let before = rows(&opened(&both.other.database(), 9));
+    let sql = "SELECT pgno FROM sqlite_dbpage WHERE instr(data, CAST('the last page' AS BLOB))";
+    let page: u32 = db.query_row(sql, [], |row| row.get(0)).unwrap();
+    let file = std::fs::OpenOptions::new().write(true).open(both.folder.database()).unwrap();
+    file.write_all_at(&[0; 64], u64::from(page) * 4_096 - 1_000).unwrap();
+
+    let result = both.copy().bring(true, NOW);
+    assert_matches!(result, Err(StoreError::Unavailable(why)) if why.contains("own database is damaged"));
     assert_eq!(rows(&opened(&both.other.database(), 9)), before);
 }
 

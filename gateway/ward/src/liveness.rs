@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use gateway_model::{
-    configuration::ServiceSettings,
     journal::JournalEvent,
     time::millis,
     view::{ChannelKind, Downtime, LivenessView, PingView},
@@ -99,7 +98,7 @@ impl LivenessService<'_> {
 
 /// The staff and rota in a replica's database.
 #[derive(Debug)]
-pub struct StoredStaff(Directory, Vec<ServiceSettings>);
+pub struct StoredStaff(Directory);
 
 impl StoredStaff {
     /// # Errors
@@ -113,13 +112,7 @@ impl StoredStaff {
             timetables: view.timetables()?,
             ..StaffRecords::default()
         });
-        // A replica of an earlier version's primary has no stored settings.
-        Ok(Self(directory, view.setting().unwrap_or_default()))
-    }
-
-    /// The stored settings of the servers through which the staff are notified.
-    pub fn services(&self) -> &[ServiceSettings] {
-        &self.1
+        Ok(Self(directory))
     }
 
     /// Like [`LivenessService::outage_contacts`]. It applies the shift changes that the primary has missed.

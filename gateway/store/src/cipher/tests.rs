@@ -35,6 +35,9 @@ fn damaged_page_is_never_read_as_zeros() {
     let (reads, writes) = (reader(&path, &key).unwrap(), writer(&path, &key).unwrap());
     writes.execute_batch("BEGIN IMMEDIATE").unwrap();
     assert_matches!(ReadTx::new(&reads, &doctor).in_snapshot(value), Err(StoreError::Corrupt(_)));
+    let twice = |tx: &ReadTx<'_>| value(tx).and_then(|()| value(tx));
+    let result = ReadTx::new(&reader(&path, &key).unwrap(), &doctor).in_snapshot(twice);
+    assert_matches!(result, Err(StoreError::Corrupt(_)));
     assert_matches!(WriteTx::new(&writes, &doctor).in_savepoint(|tx| value(tx)), Err(_));
     assert_matches!(page(&reader(&path, &key).unwrap(), last), Err(StoreError::Corrupt(_)));
 }

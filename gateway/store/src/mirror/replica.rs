@@ -55,7 +55,9 @@ impl Replica {
     /// # Errors
     /// If the store fails.
     pub fn tables<T>(&self, job: impl FnOnce(&WriteTx<'_>) -> Result<T>) -> Result<T> {
-        job(&WriteTx::new(&connect(&self.path, &self.key)?, &self.doctor))
+        let db = connect(&self.path, &self.key)?;
+        let result = job(&WriteTx::new(&db, &self.doctor));
+        cipher::check_decrypted(&db).and(result)
     }
 
     pub const fn size(&self) -> u32 {
