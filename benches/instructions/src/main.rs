@@ -47,7 +47,11 @@ fn main() -> ExitCode {
 /// Runs one operation under callgrind and returns the number of instructions executed inside `operations::counted`.
 fn count(name: &str) -> u64 {
     let run = Command::new("valgrind")
-        .args(["--tool=callgrind", "--callgrind-out-file=/dev/null", "--toggle-collect=*operations::counted"])
+        .args([
+            "--tool=callgrind",
+            "--callgrind-out-file=/dev/null",
+            "--toggle-collect=*operations::counted*",
+        ])
         .arg(env::current_exe().unwrap())
         .arg(name)
         .env("OPENSSL_ia32cap", HASWELL)
