@@ -138,9 +138,15 @@ impl Channels {
     /// Finds or adds the channel of a sensor.
     #[inline]
     pub(crate) fn of_sensor(&mut self, sign: Sign, sensor: Option<Sensor>) -> Option<&mut Channel> {
-        if matches!(sensor, None | Some(Sensor::Cuff)) {
-            return self.first.get_mut(sign as usize);
+        match sensor {
+            None | Some(Sensor::Cuff) => self.first.get_mut(sign as usize),
+            _ => self.of_second_sensor(sign, sensor),
         }
+    }
+
+    /// Not inlined, so that the common case in [`Self::of_sensor`] is.
+    #[inline(never)]
+    fn of_second_sensor(&mut self, sign: Sign, sensor: Option<Sensor>) -> Option<&mut Channel> {
         if self.second.iter().all(|(own, _)| *own != sign) {
             self.second.reserve_exact(1);
             self.second.push((sign, Channel { sensor, ..Channel::default() }));
