@@ -44,13 +44,7 @@ impl PrimaryWatch {
 
     /// Records a notification server's latest result. Both servers' status shows a failure.
     pub fn report_channel(&self, channel: &str, error: Option<&str>) {
-        let Some(error) = error else {
-            self.0.link_state().failing_channels.remove(channel);
-            return;
-        };
-        if self.0.link_state().failing_channels.insert(channel.into()) {
-            tracing::warn!(channel, "staff could not be notified of an outage: {error}");
-        }
+        self.0.report_channel(channel, error);
     }
 
     /// Forgets the failures of notification servers, after their settings have changed.

@@ -280,6 +280,17 @@ impl Follower {
         Replica::open(&self.folder.join(DATABASE), &self.key, &self.doctor)
     }
 
+    /// See [`PrimaryWatch::report_channel`].
+    pub(crate) fn report_channel(&self, channel: &str, error: Option<&str>) {
+        let Some(error) = error else {
+            self.link_state().failing_channels.remove(channel);
+            return;
+        };
+        if self.link_state().failing_channels.insert(channel.into()) {
+            tracing::warn!(channel, "staff could not be notified of an outage: {error}");
+        }
+    }
+
     /// Refreshes `staff` and `services`. Fails with [`StoreError::Closed`] during a failover or shutdown.
     pub(crate) fn read_staff(&self) -> Result<(), StoreError> {
         // The lock keeps a new connection or a failover from changing the file meanwhile.
@@ -287,7 +298,10 @@ impl Follower {
         state.ensure_open().map_err(|_| StoreError::Closed)?;
         let replica = self.replica()?;
         // Read separately, because the settings may be damaged, or absent if the primary runs an earlier version.
-        if let Ok(services) = replica.tables(|tables| tables.setting()) {
+        let services = replica.tables(|tables| tables.setting());
+        let is_damaged = matches!(services, Err(StoreError::Corrupt(_)));
+        self.report_channel("stored settings", is_damaged.then_some("the replica's database is damaged"));
+        if let Ok(services) = services {
             *lock(&self.services) = Some(services);
         }
         let staff = replica.tables(|tables| StoredStaff::read(tables))?;
@@ -484,7 +498,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_settings_do_not_replace_the_notification_servers() {
+    fn damaged_settings_are_reported_and_do_not_replace_the_notification_servers() {
         let folder = tempfile::tempdir().unwrap();
         let (follower, path) = (follower(folder.path(), Clock::start()), folder.path().join(DATABASE));
         let name = "x".repeat(6_000) + "the last page";
@@ -492,6 +506,7 @@ mod tests {
             vec![ServiceSettings { kind: ServiceKind::Ntfy, name, values: [].into_iter().collect() }];
         follower.replica().unwrap().tables(|tables| tables.save_setting(&services)).unwrap();
         follower.read_staff().unwrap();
+        assert!(follower.link_state().failing_channels.is_empty());
 
         let db = rusqlite::Connection::open(&path).unwrap();
         db.execute_batch(&format!("PRAGMA key = \"x'{}'\"", "01".repeat(32))).unwrap();
@@ -504,6 +519,7 @@ mod tests {
 
         follower.read_staff().unwrap();
         assert_eq!(*lock(&follower.services), Some(services));
+        assert!(follower.link_state().failing_channels.contains("stored settings"));
     }
 
     #[test]

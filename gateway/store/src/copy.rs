@@ -168,6 +168,17 @@ impl Store {
 }
 
 impl BackupDatabase {
+    /// Returns the result of reads from the gateway's database, unless one of them met a damaged page.
+    fn checked<T>(&self, result: Result<T>) -> Result<T> {
+        match cipher::check_decrypted(&self.gateway) {
+            // Not `Corrupt`, which the caller would take for damage to the backup.
+            Err(StoreError::Corrupt(_)) => Err(StoreError::Unavailable(
+                "the gateway's own database is damaged; stop the gateway and restore the backup".into(),
+            )),
+            checked => checked.and(result),
+        }
+    }
+
     /// Whether the backup's journal is a prefix of the gateway's. If not, the gateway was rolled back, or two gateways
     /// share the backup.
     ///
@@ -183,7 +194,8 @@ impl BackupDatabase {
         let leaf: Option<Vec<u8>> = self.db.query_row(leaf, [n], |row| row.get(0)).optional()?;
         let same = "SELECT 1 FROM journal WHERE n = ?1 AND hash = ?2 UNION ALL
                     SELECT 1 FROM tree WHERE n = ?1 AND n <= (SELECT max(last) FROM segments) AND hashes = coalesce(?3, hashes)";
-        Ok(self.gateway.prepare(same)?.exists(params![n, hash, leaf])?)
+        let is_same = self.gateway.prepare(same).and_then(|mut same| same.exists(params![n, hash, leaf]));
+        self.checked(is_same.map_err(Into::into))
     }
 
     /// Returns the numbers and sizes of the sample files not yet backed up.
@@ -192,12 +204,13 @@ impl BackupDatabase {
     /// If the store fails.
     pub fn missing_files(&self) -> Result<Vec<(u64, u64)>> {
         // Ignore files from a previous incarnation's unfinished backup run: this incarnation reuses their numbers.
-        let life: i64 = self.gateway.query_row("SELECT life FROM identity", [], |row| row.get(0))?;
+        let life = self.gateway.query_row("SELECT life FROM identity", [], |row| row.get(0));
+        let life: i64 = self.checked(life.map_err(Into::into))?;
         let there = "SELECT file FROM copied_files
                      WHERE file IN (SELECT file FROM files) OR coalesce((SELECT life FROM identity), ?1) = ?1";
         let there: BTreeSet<u64> = collect(&self.db, there, [life], |row| unsigned(row, "file"))?;
         let sql = "SELECT file, bytes FROM files ORDER BY file";
-        let files: Vec<_> = collect(&self.gateway, sql, [], file_and_size)?;
+        let files: Vec<_> = self.checked(collect(&self.gateway, sql, [], file_and_size))?;
         Ok(files.into_iter().filter(|(file, _)| !there.contains(file)).collect())
     }
 
@@ -206,7 +219,7 @@ impl BackupDatabase {
     /// # Errors
     /// If the store fails.
     pub fn sample_file(&self, file: u64) -> Result<Option<SampleFile>> {
-        SampleFile::load(&self.gateway, &self.damaged, file)
+        self.checked(SampleFile::load(&self.gateway, &self.damaged, file))
     }
 
     /// Records that a sample file has been durably copied to the backup.
@@ -263,21 +276,16 @@ impl BackupDatabase {
     /// # Errors
     /// If either database fails.
     pub fn bring(&self, whole: bool, now: UnixMillis) -> Result<Option<BackupOutcome>> {
-        let last_erasure =
-            || self.gateway.query_row("SELECT max(n) FROM erased", [], |row| row.get::<_, Option<i64>>(0));
+        let last_erasure = || {
+            let last = self.gateway.query_row("SELECT max(n) FROM erased", [], |row| row.get(0));
+            self.checked::<Option<i64>>(last.map_err(Into::into))
+        };
         let before = last_erasure()?;
         self.db.execute_batch("BEGIN IMMEDIATE")?;
-        let updated = self.update_rows(whole, now);
-        let brought = match cipher::check_decrypted(&self.gateway) {
-            // Not `Corrupt`, which the caller would take for damage to the backup.
-            Err(StoreError::Corrupt(_)) => Err(StoreError::Unavailable(
-                "the gateway's own database is damaged; stop the gateway and restore the backup".into(),
-            )),
-            // An erasure during a full comparison redacts journal rows, which only the next attempt can apply.
-            checked => checked
-                .and(updated)
-                .or_else(|error| if last_erasure()? > before { Ok(None) } else { Err(error) }),
-        };
+        // An erasure during a full comparison redacts journal rows, which only the next attempt can apply.
+        let brought = self
+            .checked(self.update_rows(whole, now))
+            .or_else(|error| if last_erasure()? > before { Ok(None) } else { Err(error) });
         let is_done = matches!(brought, Ok(Some(_)));
         let ended = self.db.execute_batch(if is_done { "COMMIT" } else { "ROLLBACK" });
         if is_done {

@@ -338,14 +338,19 @@ async fn damage_to_the_gateway_is_reported_and_leaves_the_backup_unchanged() {
     db.execute_batch("PRAGMA wal_checkpoint(TRUNCATE)").unwrap();
     both.update_backup(false);
     let before = rows(&opened(&both.other.database(), 9));
-    let sql = "SELECT pgno FROM sqlite_dbpage WHERE instr(data, CAST('the last page' AS BLOB))";
-    let page: u32 = db.query_row(sql, [], |row| row.get(0)).unwrap();
     let file = std::fs::OpenOptions::new().write(true).open(both.folder.database()).unwrap();
-    file.write_all_at(&[0; 64], u64::from(page) * 4_096 - 1_000).unwrap();
 
-    let result = both.copy().bring(true, NOW);
-    assert_matches!(result, Err(StoreError::Unavailable(why)) if why.contains("own database is damaged"));
-    assert_eq!(rows(&opened(&both.other.database(), 9)), before);
+    for sql in [
+        "SELECT pgno FROM sqlite_dbpage WHERE instr(data, CAST('the last page' AS BLOB))",
+        "SELECT rootpage FROM sqlite_schema WHERE name = 'files'",
+    ] {
+        let page: u32 = db.query_row(sql, [], |row| row.get(0)).unwrap();
+        file.write_all_at(&[0; 64], u64::from(page) * 4_096 - 1_000).unwrap();
+        let copy = both.copy();
+        let result = copy.missing_files().and_then(|_| copy.bring(true, NOW));
+        assert_matches!(result, Err(StoreError::Unavailable(why)) if why.contains("own database is damaged"));
+        assert_eq!(rows(&opened(&both.other.database(), 9)), before);
+    }
 }
 
 #[tokio::test]
