@@ -12,6 +12,7 @@ use std::{
 
 use alarms::{Condition, Finding, Priority};
 use crypto::{Secret, identity::SigningKey};
+use futures_util::FutureExt;
 use gateway_model::{
     actor::{Actor, Role},
     pin::Hash,
@@ -240,6 +241,15 @@ pub struct Clinic {
     pub ward: Arc<Ward>,
     time: &'static Time,
     _folder: tempfile::TempDir,
+}
+
+/// A monitor's open session keeps its ward alive. Without this, table-driven tests would exceed the usual limit of 1,024
+/// open files.
+impl Drop for Clinic {
+    fn drop(&mut self) {
+        // Polling once asks the store's threads to end, and does not wait for a disk that the test still blocks.
+        tokio::task::unconstrained(self.ward.store.clone().close()).now_or_never();
+    }
 }
 
 impl Clinic {
