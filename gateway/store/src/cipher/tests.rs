@@ -1,3 +1,5 @@
+//! Tests of the encrypted database: migrations, page and statement caches, and damaged pages.
+
 use std::assert_matches;
 
 use super::*;
