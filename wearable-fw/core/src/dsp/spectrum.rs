@@ -80,7 +80,12 @@ pub(super) fn spectra<const N: usize, const M: usize>(
     for (point, (real, imaginary)) in points.iter_mut().zip(first.windowed().zip(second.windowed())) {
         *point = [real, imaginary];
     }
-    transform(&mut points);
+    spectra_of(&mut points)
+}
+
+/// The part of [`spectra`] that is not generic, so that the firmware holds one copy of it.
+fn spectra_of(points: &mut [[i32; 2]; POINTS]) -> [Spectrum; 2] {
+    transform(points);
     let mut spectra = [[0; BINS]; 2];
     for bin in 0..BINS {
         let [real, imaginary] = points[FIRST + bin];
