@@ -331,24 +331,32 @@ async fn aborted_or_incomplete_copy_leaves_the_backup_unchanged() {
 
 #[tokio::test]
 async fn damage_to_the_gateway_is_reported_and_leaves_the_backup_unchanged() {
-    let both = StoreWithBackup::new().await;
-    let db = both.folder.raw_connection();
-    let content = format!("\"{}the last page\"", "x".repeat(6_000));
-    db.execute("INSERT INTO clinic_settings VALUES ('long', ?1)", [content]).unwrap();
-    db.execute_batch("PRAGMA wal_checkpoint(TRUNCATE)").unwrap();
-    both.update_backup(false);
-    let before = rows(&opened(&both.other.database(), 9));
-    let file = std::fs::OpenOptions::new().write(true).open(both.folder.database()).unwrap();
+    type Operation = fn(&BackupDatabase) -> Result<(), StoreError>;
+    let root_page = |table: &str| format!("SELECT rootpage FROM sqlite_schema WHERE name = '{table}'");
+    let overflow_page = "SELECT pgno FROM sqlite_dbpage WHERE instr(data, CAST('the last page' AS BLOB))";
+    let cases: [(String, Operation); 6] = [
+        (overflow_page.into(), |copy| copy.bring(true, NOW).map(drop)),
+        (root_page("erased"), |copy| copy.bring(true, NOW).map(drop)),
+        (root_page("journal"), |copy| copy.is_of_the_past().map(drop)),
+        (root_page("identity"), |copy| copy.missing_files().map(drop)),
+        (root_page("files"), |copy| copy.missing_files().map(drop)),
+        (root_page("files"), |copy| copy.sample_file(1).map(drop)),
+    ];
+    for (sql, operation) in cases {
+        let both = StoreWithBackup::new().await;
+        both.change(|ledger| ledger.note(&crate::journal::marker_event("a"), NOW)).await;
+        let db = both.folder.raw_connection();
+        let content = format!("\"{}the last page\"", "x".repeat(6_000));
+        db.execute("INSERT INTO clinic_settings VALUES ('long', ?1)", [content]).unwrap();
+        db.execute_batch("PRAGMA wal_checkpoint(TRUNCATE)").unwrap();
+        both.update_backup(false);
+        let before = rows(&opened(&both.other.database(), 9));
 
-    for sql in [
-        "SELECT pgno FROM sqlite_dbpage WHERE instr(data, CAST('the last page' AS BLOB))",
-        "SELECT rootpage FROM sqlite_schema WHERE name = 'files'",
-    ] {
-        let page: u32 = db.query_row(sql, [], |row| row.get(0)).unwrap();
+        let page: u32 = db.query_row(&sql, [], |row| row.get(0)).unwrap();
+        let file = std::fs::OpenOptions::new().write(true).open(both.folder.database()).unwrap();
         file.write_all_at(&[0; 64], u64::from(page) * 4_096 - 1_000).unwrap();
-        let copy = both.copy();
-        let result = copy.missing_files().and_then(|_| copy.bring(true, NOW));
-        assert_matches!(result, Err(StoreError::Unavailable(why)) if why.contains("own database is damaged"));
+        let result = operation(&both.copy());
+        assert_matches!(result, Err(StoreError::Unavailable(why)) if why.contains("own database is damaged"), "{sql}");
         assert_eq!(rows(&opened(&both.other.database(), 9)), before);
     }
 }
