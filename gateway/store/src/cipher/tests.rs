@@ -1,4 +1,4 @@
-//! Tests of the encrypted database: migrations, page and statement caches, and damaged pages.
+//! Tests of the encrypted database: migrations, page and statement caches, damaged pages, and process exit.
 
 use std::assert_matches;
 
@@ -55,4 +55,37 @@ fn statement_is_not_recompiled_for_new_parameters() {
         assert!(!statement.exists([kind]).unwrap());
     }
     assert_eq!(statement.get_status(rusqlite::StatementStatus::RePrepare), 0);
+}
+
+#[test]
+fn exit_during_writes_keeps_the_status_and_the_database() {
+    const DATABASE: &str = "VITALWARD_TEST_EXIT_DATABASE";
+    let key = || Secret::new([7; 32]);
+    if let Some(path) = std::env::var_os(DATABASE) {
+        let db = writer(path.as_ref(), &key()).unwrap();
+        let (written, first_write) = std::sync::mpsc::channel();
+        std::thread::spawn(move || {
+            loop {
+                db.execute_batch("PRAGMA synchronous = OFF; UPDATE long SET value = randomblob(60000)")
+                    .unwrap();
+                written.send(()).unwrap();
+            }
+        });
+        first_write.recv().unwrap();
+        std::process::exit(7);
+    }
+
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("ward.db");
+    writer(&path, &key()).unwrap().execute_batch("CREATE TABLE long AS SELECT x'00' AS value").unwrap();
+    for _ in 0..50 {
+        let child = std::process::Command::new(std::env::current_exe().unwrap())
+            .args(["--exact", std::thread::current().name().unwrap()])
+            .env(DATABASE, &path)
+            .output();
+        assert_eq!(child.unwrap().status.code(), Some(7));
+        let db = reader(&path, &key()).unwrap();
+        assert_eq!(db.query_row("PRAGMA integrity_check", [], |row| row.get::<_, String>(0)).unwrap(), "ok");
+        check_decrypted(&db).unwrap();
+    }
 }
