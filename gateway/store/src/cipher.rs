@@ -10,7 +10,6 @@ use zeroize::Zeroizing;
 
 use crate::{Result, StoreError};
 
-#[cfg(target_env = "gnu")]
 mod exit;
 
 /// The key that encrypts a database.
@@ -197,12 +196,11 @@ pub fn rekey(path: &Path, present: &Key, next: &Key) -> Result<()> {
 /// Initialises SQLCipher. Call it before any other use of SQLite, in tests too: SQLite reports itself initialised before
 /// SQLCipher is, so a concurrent first connection could find no cipher.
 ///
-/// With glibc, the process then skips the C exit handlers registered so far, because SQLCipher's can damage a database.
+/// The process then skips the C exit handlers registered so far, because SQLCipher's can damage a database.
 pub fn initialise_sqlite() {
     static READY: Once = Once::new();
     READY.call_once(|| {
         drop(Connection::open_in_memory());
-        #[cfg(target_env = "gnu")]
         exit::skip_earlier_handlers();
     });
 }

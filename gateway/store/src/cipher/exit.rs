@@ -6,6 +6,11 @@
 
 use std::ffi::{c_int, c_void};
 
+#[cfg(not(target_env = "gnu"))]
+compile_error!(
+    "The gateway needs glibc to exit without risking its database; build it for a linux-gnu target."
+);
+
 // SAFETY: these are glibc's signatures, and `_exit` accepts any status.
 unsafe extern "C" {
     fn on_exit(handler: extern "C" fn(c_int, *mut c_void), argument: *mut c_void) -> c_int;
