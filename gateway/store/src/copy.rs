@@ -157,7 +157,8 @@ impl Store {
     /// # Errors
     /// [`StoreError::WrongKey`]; [`StoreError::Newer`] if a later version wrote it; an I/O error on either disk.
     pub fn copy_at(&self, path: &Path, key: &Key, stop: &Arc<AtomicBool>) -> Result<BackupDatabase> {
-        let (gateway, db) = (cipher::reader(&self.place.0, &self.place.1)?, cipher::copy(path, key)?);
+        let gateway = cipher::reader(&self.place.0, &self.place.1).map_err(gateway_error)?;
+        let db = cipher::copy(path, key)?;
         let copy = BackupDatabase { gateway, db, stop: Arc::clone(stop), damaged: Arc::clone(&self.damaged) };
         for db in [&copy.gateway, &copy.db] {
             let stop = Arc::clone(stop);
@@ -167,16 +168,21 @@ impl Store {
     }
 }
 
+/// Reports damage to the gateway's database so that the caller cannot take it for damage to the backup.
+fn gateway_error(error: StoreError) -> StoreError {
+    match error {
+        // The store was opened with this key, so `WrongKey` means that the first page is damaged.
+        StoreError::Corrupt(_) | StoreError::WrongKey => StoreError::Unavailable(
+            "the gateway's own database is damaged; stop the gateway and restore the backup".into(),
+        ),
+        other => other,
+    }
+}
+
 impl BackupDatabase {
     /// Returns the result of reads from the gateway's database, unless one of them met a damaged page.
     fn checked<T>(&self, result: Result<T>) -> Result<T> {
-        match cipher::check_decrypted(&self.gateway) {
-            // Not `Corrupt`, which the caller would take for damage to the backup.
-            Err(StoreError::Corrupt(_)) => Err(StoreError::Unavailable(
-                "the gateway's own database is damaged; stop the gateway and restore the backup".into(),
-            )),
-            checked => checked.and(result),
-        }
+        cipher::check_decrypted(&self.gateway).map_err(gateway_error).and(result)
     }
 
     /// Whether the backup's journal is a prefix of the gateway's. If not, the gateway was rolled back, or two gateways

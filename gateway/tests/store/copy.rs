@@ -57,8 +57,12 @@ impl StoreWithBackup {
         Self { folder, store, other }
     }
 
+    fn open_copy(&self) -> Result<BackupDatabase, StoreError> {
+        self.store.copy_at(&self.other.database(), &copy_key(), &Arc::default())
+    }
+
     fn copy(&self) -> BackupDatabase {
-        self.store.copy_at(&self.other.database(), &copy_key(), &Arc::default()).unwrap()
+        self.open_copy().unwrap()
     }
 
     #[track_caller]
@@ -334,7 +338,11 @@ async fn damage_to_the_gateway_is_reported_and_leaves_the_backup_unchanged() {
     type Operation = fn(&BackupDatabase) -> Result<(), StoreError>;
     let root_page = |table: &str| format!("SELECT rootpage FROM sqlite_schema WHERE name = '{table}'");
     let overflow_page = "SELECT pgno FROM sqlite_dbpage WHERE instr(data, CAST('the last page' AS BLOB))";
-    let cases: [(String, Operation); 6] = [
+    let schema_page =
+        "SELECT pgno FROM sqlite_dbpage WHERE instr(data, CAST('TABLE clinic_settings' AS BLOB))";
+    let cases: [(String, Operation); 8] = [
+        ("SELECT 1".into(), |_| Ok(())),
+        (schema_page.into(), |_| Ok(())),
         (overflow_page.into(), |copy| copy.bring(true, NOW).map(drop)),
         (root_page("erased"), |copy| copy.bring(true, NOW).map(drop)),
         (root_page("journal"), |copy| copy.is_of_the_past().map(drop)),
@@ -355,7 +363,7 @@ async fn damage_to_the_gateway_is_reported_and_leaves_the_backup_unchanged() {
         let page: u32 = db.query_row(&sql, [], |row| row.get(0)).unwrap();
         let file = std::fs::OpenOptions::new().write(true).open(both.folder.database()).unwrap();
         file.write_all_at(&[0; 64], u64::from(page) * 4_096 - 1_000).unwrap();
-        let result = operation(&both.copy());
+        let result = both.open_copy().and_then(|copy| operation(&copy));
         assert_matches!(result, Err(StoreError::Unavailable(why)) if why.contains("own database is damaged"), "{sql}");
         assert_eq!(rows(&opened(&both.other.database(), 9)), before);
     }
