@@ -168,10 +168,15 @@ impl MonitoringService<'_> {
         Ok(self.alarm_record_view(whole.ok_or(AcceptError::Over(number))?))
     }
 
-    pub(crate) fn alarm_record_view(self, AlarmRecord { episode, mistake, ecg }: AlarmRecord) -> EpisodeView {
-        let alarm = self
-            .ward
-            .read_monitor(|monitor, cx| monitor.episode_view(cx, &episode, mistake, self.ward.now()));
+    pub(crate) fn alarm_record_view(self, record: AlarmRecord) -> EpisodeView {
+        let AlarmRecord { mut episode, mistake, ecg } = record;
+        let alarm = self.ward.read_monitor(|monitor, cx| {
+            // A restart is stored only with the alarm's next change.
+            if let Some(live) = monitor.alarm(episode.alarm.number).filter(|_| episode.ended.is_none()) {
+                episode.alarm.history.clone_from(&live.history);
+            }
+            monitor.episode_view(cx, &episode, mistake, self.ward.now())
+        });
         let history =
             episode.alarm.history.into_iter().map(|(at, step)| StepView { time: rfc3339(at), step });
         EpisodeView {

@@ -61,7 +61,7 @@ fn alarm_escalation_and_owner_survive_a_crash() {
     let details = ward.cli_json(&["alarm", "show", &number]);
     let steps: Vec<&str> =
         details["history"].as_array().unwrap().iter().map(|step| step["step"].as_str().unwrap()).collect();
-    assert_eq!(steps, ["began", "call", "passed", "call", "resumed", "call"], "{details}");
+    assert_eq!(steps, ["began", "call", "passed", "call", "resumed", "call", "resumed"], "{details}");
 }
 
 #[test]

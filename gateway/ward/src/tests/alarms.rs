@@ -300,6 +300,19 @@ async fn asystole_duration_is_marked_uncertain_after_restart() {
 }
 
 #[tokio::test]
+async fn open_alarm_lists_consecutive_restarts_at_once_as_one_step() {
+    let mut bed = Bed::new().await;
+    bed.send_readings(BODY, &[NO_BEAT]).await;
+    bed.ward.write_journal().await.unwrap();
+    for _ in 0..2 {
+        bed.ward = restarted(&bed.ward).await;
+        let history = bed.ward.monitoring().alarm(1).await.unwrap().history;
+        let restarts = history.iter().filter(|entry| entry.step == ::alarms::Step::Resumed {});
+        assert_eq!(restarts.count(), 1, "{history:?}");
+    }
+}
+
+#[tokio::test]
 async fn battery_alarm_survives_a_restart() {
     let mut bed = Bed::new().await;
     let is_low =
