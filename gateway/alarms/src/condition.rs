@@ -101,6 +101,8 @@ pub enum Condition {
     UnreadableValue,
     /// MQTT monitors' readings are queuing at the broker, which drops them once its queue is full.
     MqttBacklog,
+    /// An MQTT subscription was interrupted, so readings of spot-check devices may be missing.
+    MqttInterrupted,
 }
 
 /// The time windows that merge recurrences of a condition into one alarm.
@@ -257,6 +259,9 @@ impl Condition {
             Self::MqttBacklog => {
                 "monitor alarms may be late or lost: check patients in person, call a technician".into()
             }
+            Self::MqttInterrupted => {
+                "readings may be missing: check patients who have an MQTT spot-check device".into()
+            }
         }
     }
 
@@ -348,6 +353,7 @@ impl fmt::Display for Condition {
             Self::MeasurementOverdue => "measurement_overdue",
             Self::UnreadableValue => "unreadable_value",
             Self::MqttBacklog => "mqtt_backlog",
+            Self::MqttInterrupted => "mqtt_interrupted",
         })
     }
 }

@@ -23,7 +23,7 @@ use crate::{
 /// The alarm loop, which runs every second, is overdue after this long without a pass.
 const OVERDUE: Duration = Duration::from_secs(5);
 /// A gap of this length between two passes is recorded as downtime.
-const STALL: Duration = Duration::from_secs(10);
+pub(crate) const STALL: Duration = Duration::from_secs(10);
 
 /// Held by the alarm loop for as long as it exists.
 pub(crate) struct AlarmLoop<'a>(pub(crate) &'a Ward);

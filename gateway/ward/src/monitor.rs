@@ -49,15 +49,19 @@ impl MonitoringService<'_> {
         self.check_ward();
     }
 
-    /// Runs reminders and expiry, and checks unread emergencies and the gateway's own storage, backlog and clock.
+    /// Runs reminders and expiry, and checks unread emergencies and the gateway's own storage, brokers and clock.
     fn check_ward(self) {
         let is_stuck = *self.ward.store.health().borrow() != StoreHealth::Ok;
-        let backlog = self.ward.mqtt().hospital().backlog.priority(self.ward.now().mono);
+        let (backlog, mqtt_devices) = {
+            let hospital = self.ward.mqtt().hospital();
+            (hospital.backlog.priority(self.ward.now().mono), hospital.active_devices())
+        };
         self.ward.with_alarms(|state, now| {
             if state.sessions.is_inactive() {
                 return;
             }
             let unread = state.broadcasts.unread_emergencies(&state.directory, now);
+            state.check_mqtt_interruption(&mqtt_devices, now);
             let (monitor, cx) = state.split();
             monitor.check_broadcasts(&unread, now);
             monitor.check_mqtt_backlog(backlog, now);

@@ -78,6 +78,8 @@ pub struct Link {
     wanted: Option<QoS>,
     /// The remaining bytes of an oversized message, to be discarded.
     skipping: usize,
+    is_resumed: bool,
+    received_at: Instant,
 }
 
 impl Link {
@@ -142,7 +144,7 @@ impl Link {
         link.send(&Packet::Connect(connect)).await.ok();
         let Packet::ConnAck(answer) = link.receive().await? else { return Err(BrokerError::NoMqtt) };
         match answer.code {
-            ConnectReturnCode::Success => Ok(link),
+            ConnectReturnCode::Success => Ok(Self { is_resumed: answer.session_present, ..link }),
             ConnectReturnCode::BadUserNamePassword | ConnectReturnCode::NotAuthorized => {
                 Err(BrokerError::Login)
             }
@@ -162,7 +164,15 @@ impl Link {
             awaited: None,
             wanted: None,
             skipping: 0,
+            is_resumed: false,
+            received_at: Instant::now(),
         }
+    }
+
+    /// Whether the broker had kept this client's session, and with it any queued messages.
+    #[must_use]
+    pub const fn is_resumed(&self) -> bool {
+        self.is_resumed
     }
 
     /// Buffers a message until the next [`Self::confirm`].
@@ -293,6 +303,12 @@ impl Link {
         self.awaited.map_or(Duration::ZERO, |sent| sent.elapsed())
     }
 
+    /// The time since data was last read from the broker.
+    #[must_use]
+    pub fn silence(&self) -> Duration {
+        self.received_at.elapsed()
+    }
+
     /// Disconnects cleanly, so that the broker does not publish the last will.
     ///
     /// # Errors
@@ -340,7 +356,7 @@ impl Link {
         if self.wire.read_buf(&mut self.unread).await? == 0 {
             return Err(BrokerError::HungUp);
         }
-        self.asked = None;
+        (self.asked, self.received_at) = (None, Instant::now());
         self.wire.acknowledge();
         Ok(())
     }
@@ -384,11 +400,12 @@ mod tests {
         let (mut link, delay) = (Link::over(Box::new(wire)), Duration::from_secs(6));
         link.keep_alive().await.unwrap();
         tokio::time::advance(delay).await;
+        assert_eq!(link.silence(), delay);
         // PUBLISH, PINGRESP, PUBLISH.
         broker.write_all(b"\x30\x03\0\x01t\xd0\0\x30\x03\0\x01t").await.unwrap();
         for lag in [delay, Duration::ZERO] {
             link.next().await.unwrap().unwrap();
-            assert_eq!(link.lag(), lag);
+            assert_eq!((link.lag(), link.silence()), (lag, Duration::ZERO));
         }
     }
 }

@@ -161,6 +161,23 @@ fn full_broker_queue_keeps_its_oldest_readings_and_reports_the_gap() {
 }
 
 #[test]
+fn spot_check_lost_with_the_brokers_queue_calls_staff() {
+    let cuff = Device::new(1);
+    let Some(mut hospital) = Hospital::open(&[&cuff], "spot_devices = ['hospital_1_patient_1']", &[]) else {
+        return;
+    };
+    let alarm = json!({"condition": "mqtt_interrupted", "priority": "medium"});
+    hospital.publish_and_expect_stored("patient_1", cuff.sealed(&vitals(70)));
+    hospital.ward.take_gateway().kill();
+    hospital.broker.start(TLS_LISTENER);
+    hospital.broker.open();
+    hospital.publish([cuff.sealed(&vitals(25))]);
+    hospital.ward.start();
+    hospital.ward.gateway().wait(&alarm);
+    assert_eq!(heart_rates(&hospital.ward, "patient_1"), [70.0]);
+}
+
+#[test]
 fn shock_readings_raise_alarms_with_default_limits() {
     let device = Device::new(1);
     let Some(hospital) = Hospital::open(&[&device], "", &[]) else { return };

@@ -7,7 +7,7 @@
 use std::{sync::Arc, time::Duration};
 
 use gateway_ward::{
-    Ward,
+    Health, Ward,
     mqtt_monitors::{Message, Source},
 };
 use mqtt::{BrokerError, BrokerSettings, Delivery, Link, Publish};
@@ -58,7 +58,8 @@ impl Subscriber {
     pub fn new(ward: &Arc<Ward>, subscription: Subscription, secret: &[u8]) -> Self {
         let Subscription { login, filter, source, .. } = subscription;
         ward.mqtt().set_subscribed(true);
-        let place = ward.report_health(|health| health.add_broker(&source.url, &filter));
+        let interval = Duration::from_millis(source.cadence.sample_ms.into());
+        let place = ward.report_health(|health| health.add_subscription(&source.url, &filter, interval));
         // The ids exclude the broker's address, so that queued messages are still found after the address is changed.
         let [id, preview_id] =
             ["subscribe", "preview"].map(|purpose| client_id(secret, &format!("{purpose}\t{filter}")));
@@ -91,9 +92,18 @@ impl Subscriber {
 
     async fn read(&self) -> Result<(), BrokerError> {
         let mut link = self.connect(Delivery::Queued).await?;
+        if !link.is_resumed() {
+            self.ward.report_health(Health::report_possible_loss);
+        }
+        let ended = self.store_messages(&mut link).await;
+        self.ward.report_health(|health| health.report_subscription_outage(link.silence()));
+        ended
+    }
+
+    async fn store_messages(&self, link: &mut Link) -> Result<(), BrokerError> {
         let mut is_first = true;
         loop {
-            let (batch, is_granted) = self.gather(&mut link).await?;
+            let (batch, is_granted) = self.gather(link).await?;
             refuse_if_replaced(&self.ward)?;
             if is_granted {
                 self.ward.report_health(|health| health.set_broker(self.place, true, None));

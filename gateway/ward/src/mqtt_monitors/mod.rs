@@ -28,7 +28,7 @@ use hospital::{Bed, Refusal, replay::Window};
 use host::lock;
 use protocol::{
     cadence::Cadence,
-    id::WearableName,
+    id::{DeviceId, WearableName},
     time::{Monotonic, UnixMillis},
 };
 
@@ -102,6 +102,12 @@ pub struct MessageStats {
 }
 
 impl MqttMonitors {
+    /// The devices whose key is not revoked.
+    pub(crate) fn active_devices(&self) -> Vec<DeviceId> {
+        let stored = self.devices.values().map(|device| &device.stored);
+        stored.filter(|stored| stored.revoked.is_none()).map(|stored| stored.id).collect()
+    }
+
     fn upsert_device(&mut self, stored: HospitalDevice) {
         self.drops.mark_fixed(&stored.name);
         let heard = self.devices.remove(&stored.name).map(|known| known.heard).unwrap_or_default();
@@ -199,7 +205,7 @@ impl<'a> MqttService<'a> {
     pub(crate) fn hospital_status(self, now: Monotonic) -> Option<HospitalStatus> {
         let hospital = self.hospital();
         let is_storing = *self.ward.store.health().borrow() == StoreHealth::Ok;
-        let keys = hospital.devices.values().filter(|device| device.stored.revoked.is_none()).count();
+        let keys = hospital.active_devices().len();
         let those = |is_so: fn(&Session) -> bool| {
             let matching = hospital.sessions.iter().filter(|(_, session)| is_so(session));
             matching.map(|(name, _)| name.clone()).collect()

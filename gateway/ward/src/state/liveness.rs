@@ -6,7 +6,7 @@ use gateway_model::{
     time::parsed,
     view::{Downtime, LivenessView, PingView},
 };
-use protocol::time::{Monotonic, Now};
+use protocol::time::{Monotonic, Now, UnixMillis};
 
 /// How long screens show an unmonitored period after its end.
 pub(crate) const DOWNTIME_SHOWN: Duration = Duration::from_secs(3_600);
@@ -23,6 +23,11 @@ pub(crate) struct Liveness {
 impl Liveness {
     pub(crate) fn add_downtime(&mut self, periods: Vec<Downtime>, now: Now) {
         self.downtime = [self.recent_downtime(now), periods].concat();
+    }
+
+    /// When the latest unmonitored period began.
+    pub(crate) fn last_downtime(&self) -> Option<UnixMillis> {
+        parsed(&self.downtime.last()?.from)
     }
 
     fn recent_downtime(&self, now: Now) -> Vec<Downtime> {

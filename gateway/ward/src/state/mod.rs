@@ -112,6 +112,23 @@ impl State {
         (monitor, Context { directory, sessions, phones, clocks, devices, messaging })
     }
 
+    /// Counts the downtime before this start as an interruption of the MQTT subscriptions.
+    pub(crate) fn resume_mqtt_interruption(&mut self, now: Now) {
+        let accepted = self.monitor.accepted_mqtt_interruption().map(|alarm| alarm.began.wall);
+        let Some(began) = accepted.or_else(|| self.liveness.last_downtime()) else { return };
+        self.health.resume_interruption(now.wall.since(began), now.mono);
+        // The length is unknown if the clock went back.
+        if accepted.is_some() || began > now.wall {
+            self.health.report_possible_loss();
+        }
+    }
+
+    pub(crate) fn check_mqtt_interruption(&mut self, active_devices: &[DeviceId], now: Now) {
+        let count = || self.monitor.count_mqtt_devices(&self.devices, active_devices);
+        let interruption = self.health.check_subscriptions(count, now.mono);
+        self.monitor.check_mqtt_interruption(interruption, now);
+    }
+
     /// Whether a device no longer monitors this patient. Its connection and its pending commits learn of that later, and
     /// may deliver another person's sample in the meantime.
     pub(crate) fn is_former_device(&self, patient: &PatientId, device: DeviceId) -> bool {

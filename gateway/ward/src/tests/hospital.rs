@@ -16,7 +16,7 @@ fn source() -> Source {
     Source { url: "mqtt".into(), cadence: Cadence::UNTOLD, spot_devices: vec!["h_spot".parse().unwrap()] }
 }
 
-async fn send(ward: &Arc<Ward>, bed: &Bed, key: &Key, vitals: &Vitals) {
+pub(super) async fn send(ward: &Arc<Ward>, bed: &Bed, key: &Key, vitals: &Vitals) {
     let (content, arrived) = (Content::Sealed(Sealed::new(vitals, key, random_bytes())), ward.now().wall);
     let (topic, payload) = (bed.topic(), Envelope { content, sent: None }.write(bed, Duration::ZERO));
     let message = Message { topic: topic.as_bytes(), payload: payload.as_bytes(), is_repeat: false, arrived };

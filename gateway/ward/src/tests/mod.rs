@@ -15,6 +15,7 @@ mod inputs;
 mod legacy;
 mod liveness;
 mod logins;
+mod mqtt_interruption;
 mod observing;
 mod pairing;
 mod past;

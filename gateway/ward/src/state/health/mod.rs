@@ -1,6 +1,7 @@
 //! The last reported state of brokers, the central server, notification channels and the store.
 
 mod channels;
+pub(crate) mod subscriptions;
 
 use std::collections::BTreeMap;
 
@@ -11,8 +12,8 @@ use gateway_model::{
 use gateway_store::maintenance::StorageStats;
 use protocol::time::UnixMillis;
 
-use self::channels::ChannelHealth;
 pub use self::channels::personal_channel_name;
+use self::{channels::ChannelHealth, subscriptions::Subscriptions};
 
 /// The status of integrations and storage. A connection's first result is journalled; after that, only changes between
 /// connected and disconnected are.
@@ -20,6 +21,7 @@ pub use self::channels::personal_channel_name;
 pub struct Health {
     /// Removed brokers leave a gap, so that the indices of the others stay valid.
     brokers: Vec<Option<MqttStatus>>,
+    subscriptions: Subscriptions,
     central: Option<CentralStatus>,
     central_was_connected: Option<bool>,
     /// The name, kind and host of each configured notification server.
@@ -46,6 +48,7 @@ impl Health {
     }
 
     pub fn remove_broker(&mut self, index: usize) {
+        self.subscriptions.intervals.remove(&index);
         self.brokers.get_mut(index).and_then(Option::take);
     }
 

@@ -6,6 +6,7 @@ pub(crate) mod beds;
 pub(crate) mod chart;
 mod foreign;
 pub(crate) mod help;
+mod interruption;
 mod monitoring;
 mod plan;
 mod related;

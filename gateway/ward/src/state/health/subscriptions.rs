@@ -1,0 +1,94 @@
+//! Detects interruptions of the MQTT subscriptions. A broker does not report the messages that it discards, and the
+//! silence of a spot-check device is normal, so only the interruption itself shows that such a reading may be missing.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use protocol::time::Monotonic;
+
+use super::Health;
+use crate::liveness::STALL;
+
+/// The longest interruption that the broker's queue is assumed to cover.
+const MAX_TOLERATED: Duration = Duration::from_secs(60);
+/// The assumed capacity of that queue in messages. It is Mosquitto's default, because MQTT cannot query the real one.
+const QUEUE_CAPACITY: u32 = 1_000;
+
+#[derive(Debug, Default)]
+pub(super) struct Subscriptions {
+    /// How often each subscription's monitors send, by the index of its broker.
+    pub(super) intervals: BTreeMap<usize, Duration>,
+    last_check: Option<Monotonic>,
+    /// The length of the current interruption up to the last check.
+    outage: Duration,
+    /// Whether the current interruption must be reported regardless of its length.
+    is_loss_possible: bool,
+}
+
+/// The numbers of MQTT devices with an active key.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct DeviceCounts {
+    /// Assigned devices whose silence raises no alarm.
+    pub(crate) spot: usize,
+    pub(crate) other: usize,
+}
+
+/// An interruption in which spot checks may have been lost.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Interruption {
+    pub(crate) length: Duration,
+    /// Whether all subscriptions are connected again. Only one check reports this.
+    pub(crate) is_over: bool,
+}
+
+impl Health {
+    /// Like [`Self::add_broker`], for a broker that delivers a reading of each monitor per `interval`.
+    pub fn add_subscription(&mut self, broker: &str, filter: &str, interval: Duration) -> usize {
+        let index = self.add_broker(broker, filter);
+        self.subscriptions.intervals.insert(index, interval);
+        index
+    }
+
+    /// Continues an interruption that began `length` ago, before this start.
+    pub(crate) const fn resume_interruption(&mut self, length: Duration, now: Monotonic) {
+        (self.subscriptions.outage, self.subscriptions.last_check) = (length, Some(now));
+    }
+
+    /// Records that a subscription has received nothing for at least `length`.
+    pub fn report_subscription_outage(&mut self, length: Duration) {
+        self.subscriptions.outage = self.subscriptions.outage.max(length);
+    }
+
+    /// Records that the current interruption may have lost readings, however short it is.
+    pub const fn report_possible_loss(&mut self) {
+        self.subscriptions.is_loss_possible = true;
+    }
+
+    /// Returns the current interruption, if it may have lost spot checks. A gateway that stalls between two checks, or
+    /// that has no subscription, also counts as interrupted.
+    pub(crate) fn check_subscriptions(
+        &mut self,
+        count: impl FnOnce() -> DeviceCounts,
+        now: Monotonic,
+    ) -> Option<Interruption> {
+        let Subscriptions { intervals, last_check, outage, is_loss_possible } = &mut self.subscriptions;
+        let elapsed = now.since(last_check.replace(now).unwrap_or(now));
+        let is_connected =
+            |index: &usize| matches!(self.brokers.get(*index), Some(Some(status)) if status.connected);
+        let is_over = !intervals.is_empty() && intervals.keys().all(is_connected);
+        if is_over && elapsed < STALL && outage.is_zero() && !*is_loss_possible {
+            return None;
+        }
+        let (devices, length) = (count(), *outage + elapsed);
+        let to_fill =
+            intervals.values().min().and_then(|interval| time_to_fill_queue(*interval, devices.other));
+        let is_long = length >= MAX_TOLERATED || to_fill.is_some_and(|to_fill| length >= to_fill);
+        let is_reported = devices.spot > 0 && (is_long || *is_loss_possible);
+        (*outage, *is_loss_possible) =
+            if is_over || devices.spot == 0 { Default::default() } else { (length, is_reported) };
+        is_reported.then_some(Interruption { length, is_over })
+    }
+}
+
+fn time_to_fill_queue(interval: Duration, monitors: usize) -> Option<Duration> {
+    (interval * QUEUE_CAPACITY).checked_div(monitors.try_into().ok()?)
+}

@@ -1,0 +1,167 @@
+//! The alarm for spot checks that an interrupted MQTT subscription may have lost.
+
+use ::alarms::{Alarm, Condition, Priority};
+use ::hospital::{Bed, Vitals};
+use gateway_model::view::Downtime;
+
+use super::{hospital::send, *};
+use crate::{
+    Health,
+    fixtures::{Clinic, by},
+    mqtt_monitors::KeyChange,
+};
+
+const CUFF: (&str, [Option<f64>; 4]) = ("cuff", [None, None, Some(120.0), Some(80.0)]);
+const LISTED_SPOT_DEVICE: (&str, [Option<f64>; 4]) = ("spot", [Some(72.0), Some(97.0), None, None]);
+const MONITOR: (&str, [Option<f64>; 4]) = ("monitor", LISTED_SPOT_DEVICE.1);
+
+/// A ward with a connected subscription, whose device has sent one reading.
+struct Scene {
+    clinic: Clinic,
+}
+
+impl Scene {
+    async fn new((name, values): (&str, [Option<f64>; 4])) -> Self {
+        let scene = Self { clinic: Clinic::new().await };
+        scene.subscribe();
+        scene.set_connected(true);
+        let (ward, bed) = (&scene.clinic.ward, Bed::new("h", "w", name).unwrap());
+        let keys =
+            ward.mqtt().change_keys(&[bed.device.to_string()], KeyChange::Provision, &by()).await.unwrap();
+        let mut vitals = Vitals { time: Some(ward.now().wall), ..Vitals::default() };
+        vitals.values[..4].copy_from_slice(&values);
+        send(ward, &bed, &keys[&bed.device].key, &vitals).await;
+        assert!(scene.alarm_after(1).is_none());
+        scene
+    }
+
+    fn subscribe(&self) {
+        self.clinic
+            .ward
+            .report_health(|health| health.add_subscription("mqtt", "hospital/#", Duration::from_secs(1)));
+    }
+
+    fn set_connected(&self, is_connected: bool) {
+        self.clinic.ward.report_health(|health| health.set_broker(0, is_connected, None));
+    }
+
+    async fn restart_after(&mut self, seconds: u64) {
+        let from = self.clinic.ward.now().wall;
+        self.clinic.wait_without_disk(seconds);
+        self.clinic.ward.log_event(JournalEvent::Started {
+            version: "1".into(),
+            is_new: false,
+            left_unrecorded: None,
+            downtime: Some(Downtime::new(from, self.clinic.ward.now().wall)),
+        });
+        self.clinic.restart().await;
+        self.subscribe();
+        self.set_connected(true);
+    }
+
+    /// Runs the alarm loop for this long, and returns the interruption's alarm.
+    fn alarm_after(&self, seconds: u64) -> Option<Alarm> {
+        for _ in 0..seconds {
+            self.clinic.wait_without_disk(1);
+            self.clinic.ward.monitoring().check_all();
+        }
+        self.clinic.ward.state().monitor.alarms().get(None, Condition::MqttInterrupted).cloned()
+    }
+
+    fn accept(&self, alarm: &Alarm) {
+        let ward = &self.clinic.ward;
+        ward.with_alarms(|state, now| state.monitor.alarms_mut().take(alarm.number, "nurse", now)).unwrap();
+    }
+}
+
+#[tokio::test]
+async fn minute_without_the_broker_calls_staff_only_if_a_patient_has_a_spot_device() {
+    for (device, is_spot) in [(CUFF, true), (LISTED_SPOT_DEVICE, true), (MONITOR, false)] {
+        let scene = Scene::new(device).await;
+        for _ in 0..3 {
+            scene.set_connected(false);
+            assert!(scene.alarm_after(58).is_none());
+            scene.set_connected(true);
+            assert!(scene.alarm_after(1).is_none());
+        }
+        let began = scene.clinic.ward.now().wall;
+        scene.set_connected(false);
+        let alarm = scene.alarm_after(60).map(|alarm| (alarm.priority, alarm.began.wall));
+        assert_eq!(alarm, is_spot.then_some((Priority::Medium, began)), "{}", device.0);
+    }
+}
+
+#[tokio::test]
+async fn reconnection_calls_staff_again_because_they_can_only_then_see_what_is_missing() {
+    for is_restart in [false, true] {
+        let mut scene = Scene::new(CUFF).await;
+        scene.set_connected(false);
+        let first = scene.alarm_after(60).unwrap();
+        scene.accept(&first);
+        assert!(scene.alarm_after(60).unwrap().was_accepted());
+        if is_restart {
+            scene.restart_after(5).await;
+        }
+        scene.set_connected(true);
+        let second = scene.alarm_after(5).unwrap();
+        assert_eq!((second.was_accepted(), second.began.wall), (false, first.began.wall));
+        scene.accept(&second);
+        assert!(scene.alarm_after(1).is_none());
+    }
+}
+
+#[tokio::test]
+async fn lost_queue_raises_an_alarm_that_stays_open_until_accepted() {
+    let mut scene = Scene::new(CUFF).await;
+    scene.clinic.ward.report_health(Health::report_possible_loss);
+    let number = scene.alarm_after(1).unwrap().number;
+    scene.restart_after(5).await;
+    let alarm = scene.alarm_after(3_600).unwrap();
+    assert_eq!(alarm.number, number);
+    scene.accept(&alarm);
+    assert!(scene.alarm_after(1).is_none());
+}
+
+#[tokio::test]
+async fn long_downtime_or_stall_counts_as_an_interruption() {
+    for (seconds, is_restart) in [(50, true), (600, true), (50, false), (600, false)] {
+        let mut scene = Scene::new(CUFF).await;
+        let began = scene.clinic.ward.now().wall;
+        if is_restart {
+            scene.restart_after(seconds).await;
+        } else {
+            scene.clinic.wait_without_disk(seconds);
+        }
+        let alarm = scene.alarm_after(30).map(|alarm| alarm.began.wall);
+        assert_eq!(alarm, (seconds > 60).then_some(began), "{seconds} s, {is_restart}");
+    }
+}
+
+#[tokio::test]
+async fn missing_or_second_subscription_counts_as_an_interruption() {
+    let scenes = [Scene::new(CUFF).await, Scene::new(CUFF).await];
+    scenes[0].clinic.ward.report_health(|health| health.remove_broker(0));
+    scenes[1].subscribe();
+    assert_eq!(scenes.map(|scene| scene.alarm_after(60).is_some()), [true, true]);
+}
+
+#[tokio::test]
+async fn shorter_interruption_counts_if_the_monitors_could_fill_a_default_queue() {
+    let scene = Scene::new(CUFF).await;
+    let names = Vec::from_iter((0..100).map(|n| format!("h_p{n}")));
+    scene.clinic.ward.mqtt().change_keys(&names, KeyChange::Provision, &by()).await.unwrap();
+    assert!(scene.alarm_after(30).is_none());
+    scene.clinic.ward.report_health(|health| health.report_subscription_outage(Duration::from_secs(4)));
+    scene.set_connected(false);
+    assert!(scene.alarm_after(5).is_none());
+    assert!(scene.alarm_after(1).is_some());
+}
+
+#[tokio::test]
+async fn revoking_the_last_spot_devices_key_lets_the_alarm_end() {
+    let scene = Scene::new(CUFF).await;
+    scene.set_connected(false);
+    scene.accept(&scene.alarm_after(60).unwrap());
+    scene.clinic.ward.mqtt().change_keys(&["h_cuff".into()], KeyChange::Revoke, &by()).await.unwrap();
+    assert!(scene.alarm_after(1).is_none());
+}
