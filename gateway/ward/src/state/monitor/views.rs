@@ -116,18 +116,22 @@ impl Monitor {
     /// one, then the oldest. Alarms of the same condition swap places so that a markedly worse value comes first.
     pub(crate) fn alarm_views(&self, cx: Context<'_>, now: Now) -> Vec<AlarmView> {
         let rank = |alarm: &Alarm| {
+            // No staff member has seen what a backlog reveals, so it precedes technical alarms, but not live findings.
+            let is_late = alarm.is_late && !alarm.is_ongoing() && alarm.condition.is_physiological();
             let can_wait = !alarm.reports_arrest();
             (
                 std::cmp::Reverse(alarm.urgency()),
-                !alarm.is_ongoing(),
-                can_wait,
+                !alarm.is_ongoing() && !is_late,
+                can_wait || is_late,
                 // Sort fibrillation before asystole: an asystole alarm stays open during fibrillation, but not the
                 // reverse.
-                alarm.condition == Condition::NoHeartbeat,
+                alarm.condition == Condition::NoHeartbeat && !is_late,
                 !self.makes_call(alarm),
                 alarm.call.reminded().is_some(),
-                !alarm.suggests_arrest(),
                 !alarm.condition.is_physiological(),
+                is_late,
+                can_wait,
+                !alarm.suggests_arrest(),
             )
         };
         let mut alarms: Vec<_> = self.alarms.iter().map(|alarm| (rank(alarm), alarm)).collect();
