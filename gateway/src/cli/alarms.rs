@@ -321,10 +321,9 @@ fn alarm_summary(alarm: &AlarmView) -> String {
 }
 
 fn format_episode(EpisodeView { alarm, history, ecg }: &EpisodeView) -> String {
-    let ended = alarm
-        .ended
-        .as_deref()
-        .map_or_else(|| "still active".into(), |at| format!("ended {}", time::exactly(at)));
+    let open = if alarm.state == State::Latched { "latched until accepted" } else { "still active" };
+    let ended =
+        alarm.ended.as_deref().map_or_else(|| open.into(), |at| format!("ended {}", time::exactly(at)));
     let mut text = format!(
         "alarm {}, {}: {}\nbegan {}, {ended}, {}",
         alarm.alarm,
