@@ -259,9 +259,7 @@ impl Condition {
             Self::MqttBacklog => {
                 "monitor alarms may be late or lost: check patients in person, call a technician".into()
             }
-            Self::MqttInterrupted => {
-                "readings may be missing: check patients who have an MQTT spot-check device".into()
-            }
+            Self::MqttInterrupted => "spot checks may be missing: check MQTT devices at the bedside".into(),
         }
     }
 

@@ -53,7 +53,6 @@ impl Ward {
         }
         let at = self.now().wall;
         let mut state = self.state();
-        state.resume_mqtt_interruption(self.now());
         state.broadcasts.set_lost_alerts(left.unrecorded.alerts > 0);
         for client in clients.into_iter().filter(|client| left.revoked.contains(&client.key_id)) {
             let EnrolledClient { id: client, patient, key_id: key, .. } = client;

@@ -16,14 +16,12 @@ use crate::{
     services::LivenessService,
     state::{
         directory::{Directory, StaffRecords},
-        liveness::DOWNTIME_SHOWN,
+        liveness::{DOWNTIME_SHOWN, STALL},
     },
 };
 
 /// The alarm loop, which runs every second, is overdue after this long without a pass.
 const OVERDUE: Duration = Duration::from_secs(5);
-/// A gap of this length between two passes is recorded as downtime.
-pub(crate) const STALL: Duration = Duration::from_secs(10);
 
 /// Held by the alarm loop for as long as it exists.
 pub(crate) struct AlarmLoop<'a>(pub(crate) &'a Ward);

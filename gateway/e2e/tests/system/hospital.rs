@@ -163,18 +163,20 @@ fn full_broker_queue_keeps_its_oldest_readings_and_reports_the_gap() {
 #[test]
 fn spot_check_lost_with_the_brokers_queue_calls_staff() {
     let cuff = Device::new(1);
-    let Some(mut hospital) = Hospital::open(&[&cuff], "spot_devices = ['hospital_1_patient_1']", &[]) else {
-        return;
+    let Some(mut hospital) = Hospital::open(&[&cuff], "", &[]) else { return };
+    let pressure = |systolic, diastolic| {
+        let mut reading = Vitals { time: Some(now()), ..Vitals::default() };
+        reading.values[2..4].copy_from_slice(&[Some(systolic), Some(diastolic)]);
+        cuff.sealed(&reading)
     };
-    let alarm = json!({"condition": "mqtt_interrupted", "priority": "medium"});
-    hospital.publish_and_expect_stored("patient_1", cuff.sealed(&vitals(70)));
+    hospital.publish_and_expect_stored("patient_1", pressure(120.0, 80.0));
     hospital.ward.take_gateway().kill();
     hospital.broker.start(TLS_LISTENER);
     hospital.broker.open();
-    hospital.publish([cuff.sealed(&vitals(25))]);
+    hospital.publish([pressure(60.0, 30.0)]);
     hospital.ward.start();
-    hospital.ward.gateway().wait(&alarm);
-    assert_eq!(heart_rates(&hospital.ward, "patient_1"), [70.0]);
+    hospital.ward.gateway().wait(&json!({"condition": "mqtt_interrupted", "priority": "medium"}));
+    assert_eq!(hospital.ward.cli_json(&["vitals", "patient_1"]).as_array().unwrap().len(), 1);
 }
 
 #[test]

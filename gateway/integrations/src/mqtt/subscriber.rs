@@ -74,11 +74,17 @@ impl Subscriber {
     async fn read_loop(&self) {
         let mut pause = ReconnectBackoff::new();
         loop {
-            if let Err(error) = self.read().await
+            let (ended, silence) = match self.connect(Delivery::Queued).await {
+                Ok(mut link) => (self.read(&mut link).await, link.silence()),
+                Err(error) => (Err(error), Duration::ZERO),
+            };
+            if let Err(error) = ended
                 && !self.ward.is_stopping()
             {
-                self.ward
-                    .report_health(|health| health.set_broker(self.place, false, Some(error.to_string())));
+                self.ward.report_health(|health| {
+                    health.set_broker(self.place, false, Some(error.to_string()));
+                    health.report_subscription_outage(silence);
+                });
             }
             pause.wait().await;
         }
@@ -90,17 +96,10 @@ impl Subscriber {
         Link::subscribe(&self.login, id, &self.filter, delivery).await
     }
 
-    async fn read(&self) -> Result<(), BrokerError> {
-        let mut link = self.connect(Delivery::Queued).await?;
+    async fn read(&self, link: &mut Link) -> Result<(), BrokerError> {
         if !link.is_resumed() {
             self.ward.report_health(Health::report_possible_loss);
         }
-        let ended = self.store_messages(&mut link).await;
-        self.ward.report_health(|health| health.report_subscription_outage(link.silence()));
-        ended
-    }
-
-    async fn store_messages(&self, link: &mut Link) -> Result<(), BrokerError> {
         let mut is_first = true;
         loop {
             let (batch, is_granted) = self.gather(link).await?;

@@ -102,10 +102,13 @@ pub struct MessageStats {
 }
 
 impl MqttMonitors {
-    /// The devices whose key is not revoked.
-    pub(crate) fn active_devices(&self) -> Vec<DeviceId> {
+    /// The devices whose key is not revoked, and whether each has ever sent a message.
+    pub(crate) fn active_devices(&self) -> Vec<(DeviceId, bool)> {
         let stored = self.devices.values().map(|device| &device.stored);
-        stored.filter(|stored| stored.revoked.is_none()).map(|stored| stored.id).collect()
+        stored
+            .filter(|stored| stored.revoked.is_none())
+            .map(|stored| (stored.id, stored.hospital.is_some()))
+            .collect()
     }
 
     fn upsert_device(&mut self, stored: HospitalDevice) {

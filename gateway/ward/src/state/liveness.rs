@@ -8,6 +8,8 @@ use gateway_model::{
 };
 use protocol::time::{Monotonic, Now, UnixMillis};
 
+/// A gap of this length between two passes of the alarm loop is recorded as downtime.
+pub(crate) const STALL: Duration = Duration::from_secs(10);
 /// How long screens show an unmonitored period after its end.
 pub(crate) const DOWNTIME_SHOWN: Duration = Duration::from_secs(3_600);
 /// How long a screen counts as audible after its last report. Screens have the same time to reconnect after a start.

@@ -112,18 +112,18 @@ impl State {
         (monitor, Context { directory, sessions, phones, clocks, devices, messaging })
     }
 
-    /// Counts the downtime before this start as an interruption of the MQTT subscriptions.
-    pub(crate) fn resume_mqtt_interruption(&mut self, now: Now) {
-        let accepted = self.monitor.accepted_mqtt_interruption().map(|alarm| alarm.began.wall);
-        let Some(began) = accepted.or_else(|| self.liveness.last_downtime()) else { return };
+    /// Counts the downtime before this start as an interruption of the MQTT subscriptions. It continues that of an open alarm.
+    fn resume_mqtt_interruption(&mut self, now: Now) {
+        let open = self.monitor.alarms().get(None, Condition::MqttInterrupted).map(|alarm| alarm.began.wall);
+        let Some(began) = open.or_else(|| self.liveness.last_downtime()) else { return };
         self.health.resume_interruption(now.wall.since(began), now.mono);
         // The length is unknown if the clock went back.
-        if accepted.is_some() || began > now.wall {
+        if open.is_some() || began > now.wall {
             self.health.report_possible_loss();
         }
     }
 
-    pub(crate) fn check_mqtt_interruption(&mut self, active_devices: &[DeviceId], now: Now) {
+    pub(crate) fn check_mqtt_interruption(&mut self, active_devices: &[(DeviceId, bool)], now: Now) {
         let count = || self.monitor.count_mqtt_devices(&self.devices, active_devices);
         let interruption = self.health.check_subscriptions(count, now.mono);
         self.monitor.check_mqtt_interruption(interruption, now);
@@ -208,6 +208,7 @@ impl State {
     pub(crate) fn restore(&mut self, stored: StoredAlarms, now: Now) {
         let (monitor, cx) = self.split();
         monitor.restore(cx, stored, now);
+        self.resume_mqtt_interruption(now);
         for alarm in self.monitor.alarms().iter().filter(|alarm| alarm.is_ongoing()) {
             let Some(patient) = &alarm.patient else { continue };
             match alarm.condition {

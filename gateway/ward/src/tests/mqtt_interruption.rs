@@ -1,7 +1,7 @@
 //! The alarm for spot checks that an interrupted MQTT subscription may have lost.
 
 use ::alarms::{Alarm, Condition, Priority};
-use ::hospital::{Bed, Vitals};
+use ::hospital::{Bed, Key, Vitals};
 use gateway_model::view::Downtime;
 
 use super::{hospital::send, *};
@@ -18,21 +18,32 @@ const MONITOR: (&str, [Option<f64>; 4]) = ("monitor", LISTED_SPOT_DEVICE.1);
 /// A ward with a connected subscription, whose device has sent one reading.
 struct Scene {
     clinic: Clinic,
+    device: (Bed, Key),
 }
 
 impl Scene {
     async fn new((name, values): (&str, [Option<f64>; 4])) -> Self {
-        let scene = Self { clinic: Clinic::new().await };
+        let (clinic, bed) = (Clinic::new().await, Bed::new("h", "w", name).unwrap());
+        let keys = clinic
+            .ward
+            .mqtt()
+            .change_keys(&[bed.device.to_string()], KeyChange::Provision, &by())
+            .await
+            .unwrap();
+        let scene = Self { clinic, device: (bed.clone(), keys[&bed.device].key.clone()) };
         scene.subscribe();
         scene.set_connected(true);
-        let (ward, bed) = (&scene.clinic.ward, Bed::new("h", "w", name).unwrap());
-        let keys =
-            ward.mqtt().change_keys(&[bed.device.to_string()], KeyChange::Provision, &by()).await.unwrap();
-        let mut vitals = Vitals { time: Some(ward.now().wall), ..Vitals::default() };
-        vitals.values[..4].copy_from_slice(&values);
-        send(ward, &bed, &keys[&bed.device].key, &vitals).await;
+        scene.send(values, 0).await;
         assert!(scene.alarm_after(1).is_none());
         scene
+    }
+
+    async fn send(&self, values: [Option<f64>; 4], age_seconds: u64) {
+        let (ward, (bed, key)) = (&self.clinic.ward, &self.device);
+        let mut vitals =
+            Vitals { time: Some(UnixMillis(ward.now().wall.0 - age_seconds * 1_000)), ..Vitals::default() };
+        vitals.values[..4].copy_from_slice(&values);
+        send(ward, bed, key, &vitals).await;
     }
 
     fn subscribe(&self) {
@@ -148,8 +159,15 @@ async fn missing_or_second_subscription_counts_as_an_interruption() {
 #[tokio::test]
 async fn shorter_interruption_counts_if_the_monitors_could_fill_a_default_queue() {
     let scene = Scene::new(CUFF).await;
-    let names = Vec::from_iter((0..100).map(|n| format!("h_p{n}")));
-    scene.clinic.ward.mqtt().change_keys(&names, KeyChange::Provision, &by()).await.unwrap();
+    let ward = &scene.clinic.ward;
+    let beds = Vec::from_iter((0..200).map(|n| Bed::new("h", "w", &format!("p{n}")).unwrap()));
+    let names = Vec::from_iter(beds.iter().map(|bed| bed.device.to_string()));
+    let keys = ward.mqtt().change_keys(&names, KeyChange::Provision, &by()).await.unwrap();
+    // Half of the keys are spares.
+    let vitals = Vitals { values: [Some(95.0); 11], time: Some(ward.now().wall), ..Vitals::default() };
+    for bed in &beds[..100] {
+        send(ward, bed, &keys[&bed.device].key, &vitals).await;
+    }
     assert!(scene.alarm_after(30).is_none());
     scene.clinic.ward.report_health(|health| health.report_subscription_outage(Duration::from_secs(4)));
     scene.set_connected(false);
@@ -164,4 +182,42 @@ async fn revoking_the_last_spot_devices_key_lets_the_alarm_end() {
     scene.accept(&scene.alarm_after(60).unwrap());
     scene.clinic.ward.mqtt().change_keys(&["h_cuff".into()], KeyChange::Revoke, &by()).await.unwrap();
     assert!(scene.alarm_after(1).is_none());
+}
+
+#[tokio::test]
+async fn restart_during_an_interruption_keeps_the_call_at_reconnection() {
+    let mut scene = Scene::new(CUFF).await;
+    scene.set_connected(false);
+    assert!(scene.alarm_after(60).is_some());
+    scene.restart_after(5).await;
+    scene.set_connected(false);
+    scene.accept(&scene.alarm_after(5).unwrap());
+    assert!(scene.alarm_after(5).unwrap().was_accepted());
+    scene.set_connected(true);
+    assert!(!scene.alarm_after(5).unwrap().was_accepted());
+}
+
+#[tokio::test]
+async fn one_brokers_reconnection_calls_staff_while_another_stays_down() {
+    let scene = Scene::new(CUFF).await;
+    scene.subscribe();
+    scene.accept(&scene.alarm_after(60).unwrap());
+    scene.set_connected(false);
+    assert!(scene.alarm_after(5).unwrap().was_accepted());
+    scene.set_connected(true);
+    assert!(!scene.alarm_after(5).unwrap().was_accepted());
+}
+
+#[tokio::test]
+async fn abnormal_reading_from_the_backlog_sorts_before_the_technical_alarm() {
+    let mut scene = Scene::new(CUFF).await;
+    scene.restart_after(120).await;
+    scene.send([None, None, Some(75.0), Some(60.0)], 60).await;
+    assert!(scene.alarm_after(5).is_some());
+    let alarms = scene.clinic.ward.monitoring().alarms();
+    assert_eq!(
+        Vec::from_iter(alarms.iter().map(|alarm| (alarm.condition, alarm.priority))),
+        [Condition::TooLow(::alarms::Sign::Systolic), Condition::MqttInterrupted]
+            .map(|one| (one, Priority::Medium))
+    );
 }

@@ -1,12 +1,12 @@
 //! Detects interruptions of the MQTT subscriptions. A broker does not report the messages that it discards, and the
 //! silence of a spot-check device is normal, so only the interruption itself shows that such a reading may be missing.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, mem, time::Duration};
 
 use protocol::time::Monotonic;
 
 use super::Health;
-use crate::liveness::STALL;
+use crate::state::liveness::STALL;
 
 /// The longest interruption that the broker's queue is assumed to cover.
 const MAX_TOLERATED: Duration = Duration::from_secs(60);
@@ -18,6 +18,8 @@ pub(super) struct Subscriptions {
     /// How often each subscription's monitors send, by the index of its broker.
     pub(super) intervals: BTreeMap<usize, Duration>,
     last_check: Option<Monotonic>,
+    /// The number of connected subscriptions at the last check.
+    connected: usize,
     /// The length of the current interruption up to the last check.
     outage: Duration,
     /// Whether the current interruption must be reported regardless of its length.
@@ -29,6 +31,7 @@ pub(super) struct Subscriptions {
 pub(crate) struct DeviceCounts {
     /// Assigned devices whose silence raises no alarm.
     pub(crate) spot: usize,
+    /// The other devices that have ever sent a message.
     pub(crate) other: usize,
 }
 
@@ -36,8 +39,8 @@ pub(crate) struct DeviceCounts {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Interruption {
     pub(crate) length: Duration,
-    /// Whether all subscriptions are connected again. Only one check reports this.
-    pub(crate) is_over: bool,
+    /// Whether a subscription has resumed since the last check.
+    pub(crate) has_reconnected: bool,
 }
 
 impl Health {
@@ -70,11 +73,13 @@ impl Health {
         count: impl FnOnce() -> DeviceCounts,
         now: Monotonic,
     ) -> Option<Interruption> {
-        let Subscriptions { intervals, last_check, outage, is_loss_possible } = &mut self.subscriptions;
+        let Subscriptions { intervals, last_check, connected, outage, is_loss_possible } =
+            &mut self.subscriptions;
         let elapsed = now.since(last_check.replace(now).unwrap_or(now));
         let is_connected =
-            |index: &usize| matches!(self.brokers.get(*index), Some(Some(status)) if status.connected);
-        let is_over = !intervals.is_empty() && intervals.keys().all(is_connected);
+            |index: &&usize| matches!(self.brokers.get(**index), Some(Some(status)) if status.connected);
+        let before = mem::replace(connected, intervals.keys().filter(is_connected).count());
+        let is_over = *connected > 0 && *connected == intervals.len();
         if is_over && elapsed < STALL && outage.is_zero() && !*is_loss_possible {
             return None;
         }
@@ -85,7 +90,7 @@ impl Health {
         let is_reported = devices.spot > 0 && (is_long || *is_loss_possible);
         (*outage, *is_loss_possible) =
             if is_over || devices.spot == 0 { Default::default() } else { (length, is_reported) };
-        is_reported.then_some(Interruption { length, is_over })
+        is_reported.then_some(Interruption { length, has_reconnected: is_over || *connected > before })
     }
 }
 

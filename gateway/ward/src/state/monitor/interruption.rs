@@ -10,23 +10,23 @@ use crate::state::{
 };
 
 impl Monitor {
-    /// Classifies the MQTT devices that have an `active` key.
-    pub(crate) fn count_mqtt_devices(&self, devices: &Devices, active: &[DeviceId]) -> DeviceCounts {
-        let is_spot =
-            |id: &&DeviceId| devices.wearer(**id).is_some_and(|patient| !self.is_continuous(patient, **id));
-        let spot = active.iter().filter(is_spot).count();
-        DeviceCounts { spot, other: active.len() - spot }
-    }
-
-    /// The alarm, if staff have accepted it. It is then open only while its interruption lasts.
-    pub(crate) fn accepted_mqtt_interruption(&self) -> Option<&Alarm> {
-        self.alarms.get(None, Condition::MqttInterrupted).filter(|alarm| alarm.was_accepted())
+    /// Counts the MQTT devices in use. `active` lists those with an active key, and whether each has ever sent.
+    pub(crate) fn count_mqtt_devices(&self, devices: &Devices, active: &[(DeviceId, bool)]) -> DeviceCounts {
+        let mut counts = DeviceCounts { spot: 0, other: 0 };
+        for &(device, has_sent) in active {
+            match devices.wearer(device) {
+                Some(patient) if !self.is_continuous(patient, device) => counts.spot += 1,
+                _ => counts.other += usize::from(has_sent),
+            }
+        }
+        counts
     }
 
     /// Raises the alarm, and keeps it open until staff accept it after the reconnection. Only then can they see what is
     /// missing, so the reconnection replaces an alarm that they accepted earlier.
     pub(crate) fn check_mqtt_interruption(&mut self, interruption: Option<Interruption>, now: Now) {
-        if interruption.is_none_or(|one| one.is_over) && self.accepted_mqtt_interruption().is_some() {
+        let is_accepted = self.alarms.get(None, Condition::MqttInterrupted).is_some_and(Alarm::was_accepted);
+        if is_accepted && interruption.is_none_or(|one| one.has_reconnected) {
             self.alarms.find(None, Condition::MqttInterrupted, None, now);
         }
         if let Some(interruption) = interruption {
