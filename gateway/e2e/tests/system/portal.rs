@@ -191,14 +191,26 @@ fn closed_phone_raises_no_alarm_and_a_new_one_revokes_it() {
     assert!(old.subscribe(&url, None).starts_with("HTTP/1.1 403"));
 }
 
+/// Pipelines 50 forged statements, because one request per round trip stays below the rate limit on a busy machine.
+fn is_burst_refused(url: &str) -> bool {
+    let (mut stream, host, mut responses) = (connect(url), url.trim_start_matches("http://"), Vec::new());
+    let forged = |mode| {
+        format!(
+            "POST /statement HTTP/1.1\r\nHost: {host}\r\nConnection: {mode}\r\nContent-Length: 6\r\n\r\nforged"
+        )
+    };
+    stream.write_all((forged("keep-alive").repeat(49) + &forged("close")).as_bytes()).unwrap();
+    stream.read_to_end(&mut responses).unwrap();
+    String::from_utf8_lossy(&responses).contains("HTTP/1.1 429")
+}
+
 #[test]
 fn flood_from_a_phones_own_address_does_not_lock_it_out() {
     let (ward, url) = open(TestHost::new(), LOCAL);
     ward.cli_json(&["patient", "add", "Patient A"]);
     let phone = Phone::pair(&url, &url, &invite(&ward, &url, &[]));
     let _first_login = phone.log_in(&url, &url, &url).unwrap();
-    let is_refused = |_| request(&url, "POST /statement", b"forged").starts_with("HTTP/1.1 429");
-    assert!((0..20_000).any(is_refused));
+    assert!((0..400).any(|_| is_burst_refused(&url)));
     assert!(phone.subscribe(&url, None).starts_with("HTTP/1.1 204"));
     let during_login = phone.dial(&url, &url).unwrap();
     let mut idle: Vec<_> = (0..300).map(|_| connect(&url)).collect();
