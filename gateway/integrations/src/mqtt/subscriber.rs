@@ -57,7 +57,6 @@ impl Subscriber {
     /// can discard its queue on the broker.
     pub fn new(ward: &Arc<Ward>, subscription: Subscription, secret: &[u8]) -> Self {
         let Subscription { login, filter, source, .. } = subscription;
-        ward.mqtt().set_subscribed(true);
         let interval = Duration::from_millis(source.cadence.sample_ms.into());
         let place = ward.report_health(|health| health.add_subscription(&source.url, &filter, interval));
         // The ids exclude the broker's address, so that queued messages are still found after the address is changed.

@@ -89,7 +89,6 @@ impl RunningBrokers {
         own.tasks.shutdown().await;
         let places = own.bridges.iter().map(|bridge| bridge.place).chain(own.subscribers);
         self.ward.report_health(|health| places.for_each(|place| health.remove_broker(place)));
-        self.ward.mqtt().set_subscribed(self.has_subscribers());
     }
 
     fn has_subscribers(&self) -> bool {

@@ -70,7 +70,6 @@ pub struct MqttMonitors {
     /// The number of gaps found in the monitors' readings since start-up.
     gaps: u64,
     pub(crate) backlog: Backlog,
-    is_subscribed: bool,
     /// Dropped messages from unknown devices since start-up, by reason.
     pub strangers: BTreeMap<Refusal, u64>,
     /// Encrypted messages from known devices since start-up, whether accepted or dropped.
@@ -170,11 +169,6 @@ impl<'a> MqttService<'a> {
         devices.into_iter().for_each(|device| hospital.upsert_device(device));
     }
 
-    /// Records that the gateway is configured to subscribe to an MQTT broker.
-    pub fn set_subscribed(self, is_subscribed: bool) {
-        self.hospital().is_subscribed = is_subscribed;
-    }
-
     /// Periodically closes finished sessions, reports dropped messages and prunes replay markers. Never returns.
     pub async fn run_upkeep(self) {
         let often = async {
@@ -206,6 +200,7 @@ impl<'a> MqttService<'a> {
 
     /// Returns the status of the MQTT monitors, or `None` if there is neither a subscription nor an active key.
     pub(crate) fn hospital_status(self, now: Monotonic) -> Option<HospitalStatus> {
+        let subscribed = self.ward.state().health.has_subscriptions();
         let hospital = self.hospital();
         let is_storing = *self.ward.store.health().borrow() == StoreHealth::Ok;
         let keys = hospital.active_devices().len();
@@ -217,8 +212,8 @@ impl<'a> MqttService<'a> {
         let lacks_bed =
             |device: &&Device| device.is_nobodys && device.stored.hospital.is_none() && !is_storing;
         let without_bed = hospital.devices.values().filter(lacks_bed);
-        (hospital.is_subscribed || keys > 0).then(|| HospitalStatus {
-            subscribed: hospital.is_subscribed,
+        (subscribed || keys > 0).then(|| HospitalStatus {
+            subscribed,
             keys,
             sending: sending.count(),
             late: those(|session| session.is_late),

@@ -51,6 +51,10 @@ impl Health {
         index
     }
 
+    pub(crate) fn has_subscriptions(&self) -> bool {
+        !self.subscriptions.intervals.is_empty()
+    }
+
     /// Continues an interruption that began `length` ago, before this start.
     pub(crate) const fn resume_interruption(&mut self, length: Duration, now: Monotonic) {
         (self.subscriptions.outage, self.subscriptions.last_check) = (length, Some(now));
