@@ -109,6 +109,8 @@ fn arrest_while_offline_reaches_ntfy_after_reconnect() {
     );
     let [arrest] = arrests[..] else { panic!("{alarms}") };
     assert!(arrest["state"] == "latched" && is_report(arrest["text"].as_str().unwrap()), "{arrest}");
+    let shown = ward.cli(&["alarm", "show", &arrest["alarm"].to_string()]);
+    assert!(shown.text().contains("latched until accepted"), "{shown:?}");
     let file = spot.path().join("handover.html");
     ward.cli(&["handover", "--out", file.to_str().unwrap()]).assert_exit(0, &[]);
     let page = fs::read_to_string(file).unwrap();
