@@ -79,6 +79,10 @@ impl Scene {
         self.clinic.ward.state().monitor.alarms().get(None, Condition::MqttInterrupted).cloned()
     }
 
+    fn priority_after(&self, seconds: u64) -> Option<Priority> {
+        self.alarm_after(seconds).map(|alarm| alarm.priority)
+    }
+
     fn accept(&self, alarm: &Alarm) {
         let ward = &self.clinic.ward;
         ward.with_alarms(|state, now| state.monitor.alarms_mut().take(alarm.number, "nurse", now)).unwrap();
@@ -89,17 +93,33 @@ impl Scene {
 async fn minute_without_the_broker_calls_staff_only_if_a_patient_has_a_spot_device() {
     for (device, is_spot) in [(CUFF, true), (LISTED_SPOT_DEVICE, true), (MONITOR, false)] {
         let scene = Scene::new(device).await;
-        for _ in 0..3 {
-            scene.set_connected(false);
-            assert!(scene.alarm_after(58).is_none());
-            scene.set_connected(true);
-            assert!(scene.alarm_after(1).is_none());
-        }
         let began = scene.clinic.ward.now().wall;
         scene.set_connected(false);
         let alarm = scene.alarm_after(60).map(|alarm| (alarm.priority, alarm.began.wall));
         assert_eq!(alarm, is_spot.then_some((Priority::Medium, began)), "{}", device.0);
     }
+}
+
+#[tokio::test]
+async fn brief_interruptions_share_a_low_alarm_that_stays_open_until_accepted() {
+    let scene = Scene::new(CUFF).await;
+    for seconds in [1, 58, 58] {
+        scene.set_connected(false);
+        assert_eq!(scene.priority_after(seconds), Some(Priority::Low));
+        scene.set_connected(true);
+        assert_eq!(scene.priority_after(600), Some(Priority::Low));
+    }
+    scene.accept(&scene.alarm_after(1).unwrap());
+    assert!(scene.alarm_after(1).is_none());
+}
+
+#[tokio::test]
+async fn accepting_the_low_alarm_does_not_prevent_the_call() {
+    let scene = Scene::new(CUFF).await;
+    scene.set_connected(false);
+    scene.accept(&scene.alarm_after(5).unwrap());
+    let alarm = scene.alarm_after(55).unwrap();
+    assert_eq!((alarm.priority, alarm.call.owner()), (Priority::Medium, None));
 }
 
 #[tokio::test]
@@ -116,6 +136,7 @@ async fn reconnection_calls_staff_again_because_they_can_only_then_see_what_is_m
         scene.set_connected(true);
         let second = scene.alarm_after(5).unwrap();
         assert_eq!((second.was_accepted(), second.began.wall), (false, first.began.wall));
+        assert_eq!(second.priority, Priority::Medium);
         scene.accept(&second);
         assert!(scene.alarm_after(1).is_none());
     }
@@ -125,16 +146,17 @@ async fn reconnection_calls_staff_again_because_they_can_only_then_see_what_is_m
 async fn lost_queue_raises_an_alarm_that_stays_open_until_accepted() {
     let mut scene = Scene::new(CUFF).await;
     scene.clinic.ward.report_health(Health::report_possible_loss);
+    assert_eq!(scene.priority_after(1), Some(Priority::Medium));
     let number = scene.alarm_after(1).unwrap().number;
     scene.restart_after(5).await;
     let alarm = scene.alarm_after(3_600).unwrap();
-    assert_eq!(alarm.number, number);
+    assert_eq!((alarm.number, alarm.priority), (number, Priority::Medium));
     scene.accept(&alarm);
     assert!(scene.alarm_after(1).is_none());
 }
 
 #[tokio::test]
-async fn long_downtime_or_stall_counts_as_an_interruption() {
+async fn downtime_or_stall_counts_as_an_interruption() {
     for (seconds, is_restart) in [(50, true), (600, true), (50, false), (600, false)] {
         let mut scene = Scene::new(CUFF).await;
         let began = scene.clinic.ward.now().wall;
@@ -143,8 +165,9 @@ async fn long_downtime_or_stall_counts_as_an_interruption() {
         } else {
             scene.clinic.wait_without_disk(seconds);
         }
-        let alarm = scene.alarm_after(30).map(|alarm| alarm.began.wall);
-        assert_eq!(alarm, (seconds > 60).then_some(began), "{seconds} s, {is_restart}");
+        let alarm = scene.alarm_after(30).unwrap();
+        let priority = if seconds > 60 { Priority::Medium } else { Priority::Low };
+        assert_eq!((alarm.priority, alarm.began.wall), (priority, began), "{seconds} s, {is_restart}");
     }
 }
 
@@ -153,11 +176,11 @@ async fn missing_or_second_subscription_counts_as_an_interruption() {
     let scenes = [Scene::new(CUFF).await, Scene::new(CUFF).await];
     scenes[0].clinic.ward.report_health(|health| health.remove_broker(0));
     scenes[1].subscribe();
-    assert_eq!(scenes.map(|scene| scene.alarm_after(60).is_some()), [true, true]);
+    assert_eq!(scenes.map(|scene| scene.priority_after(60)), [Some(Priority::Medium); 2]);
 }
 
 #[tokio::test]
-async fn shorter_interruption_counts_if_the_monitors_could_fill_a_default_queue() {
+async fn shorter_interruption_calls_staff_if_the_monitors_could_fill_a_default_queue() {
     let scene = Scene::new(CUFF).await;
     let ward = &scene.clinic.ward;
     let beds = Vec::from_iter((0..200).map(|n| Bed::new("h", "w", &format!("p{n}")).unwrap()));
@@ -171,8 +194,8 @@ async fn shorter_interruption_counts_if_the_monitors_could_fill_a_default_queue(
     assert!(scene.alarm_after(30).is_none());
     scene.clinic.ward.report_health(|health| health.report_subscription_outage(Duration::from_secs(4)));
     scene.set_connected(false);
-    assert!(scene.alarm_after(5).is_none());
-    assert!(scene.alarm_after(1).is_some());
+    assert_eq!(scene.priority_after(5), Some(Priority::Low));
+    assert_eq!(scene.priority_after(1), Some(Priority::Medium));
 }
 
 #[tokio::test]

@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeMap, mem, time::Duration};
 
+use alarms::Priority;
 use protocol::time::Monotonic;
 
 use super::Health;
@@ -22,7 +23,7 @@ pub(super) struct Subscriptions {
     connected: usize,
     /// The length of the current interruption up to the last check.
     outage: Duration,
-    /// Whether the current interruption must be reported regardless of its length.
+    /// Whether the current interruption must call staff regardless of its length.
     is_loss_possible: bool,
 }
 
@@ -39,6 +40,8 @@ pub(crate) struct DeviceCounts {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Interruption {
     pub(crate) length: Duration,
+    /// Medium, unless a working broker's queue covers the interruption.
+    pub(crate) priority: Priority,
     /// Whether a subscription has resumed since the last check.
     pub(crate) has_reconnected: bool,
 }
@@ -65,13 +68,13 @@ impl Health {
         self.subscriptions.outage = self.subscriptions.outage.max(length);
     }
 
-    /// Records that the current interruption may have lost readings, however short it is.
+    /// Records that the broker's queue does not cover the current interruption, however short it is.
     pub const fn report_possible_loss(&mut self) {
         self.subscriptions.is_loss_possible = true;
     }
 
-    /// Returns the current interruption, if it may have lost spot checks. A gateway that stalls between two checks, or
-    /// that has no subscription, also counts as interrupted.
+    /// Returns the current interruption, if a patient has a spot-check device. A gateway that stalls between two checks,
+    /// or that has no subscription, also counts as interrupted.
     pub(crate) fn check_subscriptions(
         &mut self,
         count: impl FnOnce() -> DeviceCounts,
@@ -91,10 +94,14 @@ impl Health {
         let to_fill =
             intervals.values().min().and_then(|interval| time_to_fill_queue(*interval, devices.other));
         let is_long = length >= MAX_TOLERATED || to_fill.is_some_and(|to_fill| length >= to_fill);
-        let is_reported = devices.spot > 0 && (is_long || *is_loss_possible);
+        let calls_staff = is_long || *is_loss_possible;
         (*outage, *is_loss_possible) =
-            if is_over || devices.spot == 0 { Default::default() } else { (length, is_reported) };
-        is_reported.then_some(Interruption { length, has_reconnected: is_over || *connected > before })
+            if is_over || devices.spot == 0 { Default::default() } else { (length, calls_staff) };
+        (devices.spot > 0).then_some(Interruption {
+            length,
+            priority: if calls_staff { Priority::Medium } else { Priority::Low },
+            has_reconnected: is_over || *connected > before,
+        })
     }
 }
 

@@ -1,6 +1,6 @@
 //! The alarm for spot checks that an interrupted MQTT subscription may have lost.
 
-use alarms::{Alarm, Condition, Finding, Priority};
+use alarms::{Alarm, Condition, Finding};
 use protocol::{id::DeviceId, time::Now};
 
 use super::Monitor;
@@ -30,7 +30,7 @@ impl Monitor {
             self.alarms.find(None, Condition::MqttInterrupted, None, now);
         }
         if let Some(interruption) = interruption {
-            let found = Finding { since: Some(interruption.length), ..Finding::of(Priority::Medium) };
+            let found = Finding { since: Some(interruption.length), ..Finding::of(interruption.priority) };
             self.alarms.find(None, Condition::MqttInterrupted, Some(found), now);
         }
     }
