@@ -19,7 +19,7 @@ pub(crate) mod sessions;
 pub(crate) mod trials;
 pub(crate) mod uploads;
 
-use alarms::{Change, Condition, Step};
+use alarms::{Change, Condition, Priority, Step};
 use gateway_model::{
     actor::Actor,
     journal::JournalEvent,
@@ -112,9 +112,10 @@ impl State {
         (monitor, Context { directory, sessions, phones, clocks, devices, messaging })
     }
 
-    /// Counts the downtime before this start as an interruption of the MQTT subscriptions. It continues that of an open alarm.
+    /// Counts the downtime before this start as an interruption of the MQTT subscriptions. It continues that of an open medium alarm.
     fn resume_mqtt_interruption(&mut self, now: Now) {
-        let open = self.monitor.alarms().get(None, Condition::MqttInterrupted).map(|alarm| alarm.began.wall);
+        let open = self.monitor.alarms().get(None, Condition::MqttInterrupted);
+        let open = open.filter(|alarm| alarm.priority > Priority::Low).map(|alarm| alarm.began.wall);
         let Some(began) = open.or_else(|| self.liveness.last_downtime()) else { return };
         self.health.resume_interruption(now.wall.since(began), now.mono);
         // The length is unknown if the clock went back.

@@ -102,24 +102,32 @@ async fn minute_without_the_broker_calls_staff_only_if_a_patient_has_a_spot_devi
 
 #[tokio::test]
 async fn brief_interruptions_share_a_low_alarm_that_stays_open_until_accepted() {
-    let scene = Scene::new(CUFF).await;
+    let mut scene = Scene::new(CUFF).await;
     for seconds in [1, 58, 58] {
         scene.set_connected(false);
         assert_eq!(scene.priority_after(seconds), Some(Priority::Low));
         scene.set_connected(true);
         assert_eq!(scene.priority_after(600), Some(Priority::Low));
     }
+    scene.restart_after(5).await;
+    assert_eq!(scene.priority_after(5), Some(Priority::Low));
     scene.accept(&scene.alarm_after(1).unwrap());
     assert!(scene.alarm_after(1).is_none());
 }
 
 #[tokio::test]
-async fn accepting_the_low_alarm_does_not_prevent_the_call() {
-    let scene = Scene::new(CUFF).await;
-    scene.set_connected(false);
-    scene.accept(&scene.alarm_after(5).unwrap());
-    let alarm = scene.alarm_after(55).unwrap();
-    assert_eq!((alarm.priority, alarm.call.owner()), (Priority::Medium, None));
+async fn accepting_the_alarm_early_in_an_interruption_does_not_prevent_the_call() {
+    for has_earlier_call in [false, true] {
+        let scene = Scene::new(CUFF).await;
+        if has_earlier_call {
+            scene.clinic.ward.report_health(Health::report_possible_loss);
+            assert_eq!(scene.priority_after(5), Some(Priority::Medium));
+        }
+        scene.set_connected(false);
+        scene.accept(&scene.alarm_after(5).unwrap());
+        let alarm = scene.alarm_after(55).unwrap();
+        assert_eq!((alarm.priority, alarm.call.owner()), (Priority::Medium, None), "{has_earlier_call}");
+    }
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! The alarm for spot checks that an interrupted MQTT subscription may have lost.
 
-use alarms::{Alarm, Condition, Finding};
+use alarms::{Condition, Finding};
 use protocol::{id::DeviceId, time::Now};
 
 use super::Monitor;
@@ -25,8 +25,11 @@ impl Monitor {
     /// Raises the alarm, and keeps it open until staff accept it after the reconnection. Only then can they see what is
     /// missing, so the reconnection replaces an alarm that they accepted earlier.
     pub(crate) fn check_mqtt_interruption(&mut self, interruption: Option<Interruption>, now: Now) {
-        let is_accepted = self.alarms.get(None, Condition::MqttInterrupted).is_some_and(Alarm::was_accepted);
-        if is_accepted && interruption.is_none_or(|one| one.has_reconnected) {
+        if let Some(alarm) = self.alarms.get(None, Condition::MqttInterrupted)
+            && alarm.was_accepted()
+            // A lower priority means a new interruption, which must be able to call staff again.
+            && interruption.is_none_or(|one| one.has_reconnected || one.priority < alarm.priority)
+        {
             self.alarms.find(None, Condition::MqttInterrupted, None, now);
         }
         if let Some(interruption) = interruption {
