@@ -5,7 +5,7 @@ use ::hospital::{
     envelope::{Content, Sealed},
 };
 use futures_util::FutureExt;
-use gateway_model::event::rfc3339;
+use gateway_model::{event::rfc3339, record::Field};
 use host::entropy::random_bytes;
 use protocol::cadence::Cadence;
 
@@ -48,6 +48,33 @@ async fn silence_after_one_reading_raises_no_data_except_for_cuffs_and_spot_devi
         let is_raised =
             ward.monitoring().alarms().iter().any(|alarm| alarm.condition == ::alarms::Condition::NoData);
         assert_eq!(is_raised, is_monitor, "{name}");
+    }
+}
+
+#[tokio::test]
+async fn unused_device_does_not_hide_a_monitor_that_is_missing_after_a_restart() {
+    for has_monitor_sent in [true, false] {
+        let (mut clinic, bed) = (fixtures::Clinic::new().await, Bed::new("h", "w", "bed").unwrap());
+        let (ward, by) = (&clinic.ward, Actor::program("a test"));
+        let names = [bed.device.to_string(), "h_spot".into()];
+        let keys = ward.mqtt().change_keys(&names, KeyChange::Provision, &by).await.unwrap();
+        ward.admissions().admit_with(None, [(Field::Name, "Patient A".into())].into(), &by).await.unwrap();
+        for name in &names {
+            ward.mqtt().assign_device(name, &"P001".parse().unwrap(), &by).await.unwrap();
+        }
+        if has_monitor_sent {
+            let mut vitals = Vitals { time: Some(ward.now().wall), ..Vitals::default() };
+            vitals.values[..2].copy_from_slice(&[Some(72.0), Some(97.0)]);
+            send(ward, &bed, &keys[&bed.device].key, &vitals).await;
+        }
+        clinic.restart().await;
+        for _ in 0..60 {
+            clinic.wait_without_disk(1);
+            clinic.ward.monitoring().check_all();
+        }
+        let alarms = clinic.ward.monitoring().alarms();
+        let is_raised = alarms.iter().any(|alarm| alarm.condition == ::alarms::Condition::NoData);
+        assert_eq!(is_raised, has_monitor_sent);
     }
 }
 

@@ -52,6 +52,8 @@ impl Monitor {
         let is_overdue = |worn: &AssignedDevice| {
             session(worn) && cx.devices.get(&worn.device).is_some_and(|device| device.is_overdue(now))
         };
+        // An unused or spot-check device must not hide the loss of one that was monitoring the patient.
+        let monitors = || worn.iter().filter(|worn| !self.is_spot_device(patient, worn.device));
         Some(if worn.is_empty() {
             NoVitalsReason::NoWearable
         } else if cx.directory.is_on_standby(patient, time.wall) {
@@ -61,7 +63,8 @@ impl Monitor {
         } else if newest.is_none()
             && !worn.iter().any(is_overdue)
             && (now < STARTUP_GRACE
-                || worn.iter().any(|worn| !worn.was_here || session(worn))
+                || monitors().all(|worn| !worn.was_here)
+                || monitors().any(session)
                 || self.first_is_late(cx, patient, now) <= OVERDUE_MARGIN)
         {
             NoVitalsReason::Waiting
