@@ -33,8 +33,10 @@ pub(crate) struct Device {
     reported: Option<ReportedStatus>,
     /// The sampling and upload intervals assumed until the device reports its own.
     pub(crate) expected: Cadence,
-    /// When the last samples arrived, or when the session began if it has sent none.
+    /// When the last samples arrived, or when the first session after them began.
     uploaded: Monotonic,
+    /// Whether a session has already restarted the upload deadline since the last upload.
+    has_reconnected: bool,
     /// When the device's last sample arrived, and whether it was simulated.
     pub heard: Option<(Monotonic, bool)>,
     /// Whether the device supports the command that forces its clock to the gateway's time.
@@ -67,6 +69,7 @@ impl Device {
             reported: None,
             expected: Cadence::UNTOLD,
             uploaded: now,
+            has_reconnected: false,
             heard: None,
             takes_clock: false,
             kept_live: false,
@@ -84,11 +87,13 @@ impl Device {
         }
     }
 
-    /// Resets the state for a new session. Requests from earlier sessions are dropped, and the upload deadline
-    /// restarts.
+    /// Resets the state for a new session. Requests from earlier sessions are dropped. The upload deadline
+    /// restarts only once, so that a device that keeps reconnecting without sending becomes overdue.
     pub(crate) fn start_session(&mut self, takes_clock: bool, wearers: Wearers, now: Monotonic) {
         self.wearers = wearers;
-        self.uploaded = now;
+        if !self.has_reconnected {
+            (self.uploaded, self.has_reconnected) = (now, true);
+        }
         self.takes_clock = takes_clock;
         self.uptime.start_session();
         self.waveforms = Waveforms::default();
@@ -113,7 +118,7 @@ impl Device {
 
     /// Records an upload. `is_live` marks a new sample sent ahead of the device's backlog.
     pub(crate) fn upload(&mut self, samples: &[Sample], is_live: bool, now: Monotonic) {
-        self.uploaded = now;
+        (self.uploaded, self.has_reconnected) = (now, false);
         self.heard = samples.last().map(|sample| (now, sample.simulated)).or(self.heard);
         self.uptime.record_upload(samples, is_live, now);
         if let Some(sample) = samples.last() {
@@ -225,5 +230,15 @@ mod tests {
         device.start_session(false, Wearers::default(), Monotonic(3_600_000));
         assert!(!device.is_overdue(Monotonic(3_612_000)));
         assert!(device.is_overdue(Monotonic(3_612_001)));
+    }
+
+    #[test]
+    fn reconnecting_without_uploads_does_not_postpone_the_deadline() {
+        let mut device = Device::new(Monotonic(0));
+        for at in [1_000, 6_000, 11_000] {
+            device.start_session(false, Wearers::default(), Monotonic(at));
+        }
+        assert!(!device.is_overdue(Monotonic(13_000)));
+        assert!(device.is_overdue(Monotonic(13_001)));
     }
 }
