@@ -179,6 +179,14 @@ impl Coverage {
         self.signs.values().any(|expected| !expected.is_stopped)
     }
 
+    /// Whether a sign that shows body contact is still expected.
+    #[must_use]
+    pub fn expects_contact(&self) -> bool {
+        [Sign::HeartRate, Sign::SpO2, Sign::Respiration]
+            .iter()
+            .any(|sign| self.signs.get(sign).is_some_and(|expected| !expected.is_stopped))
+    }
+
     /// The signs that are marked as no longer monitored.
     pub fn stopped(&self) -> impl Iterator<Item = Sign> {
         self.signs.iter().filter(|(_, expected)| expected.is_stopped).map(|(sign, _)| *sign)

@@ -53,16 +53,16 @@ async fn silence_after_one_reading_raises_no_data_except_for_cuffs_and_spot_devi
 
 #[tokio::test]
 async fn unused_device_does_not_hide_a_monitor_that_is_missing_after_a_restart() {
-    for has_monitor_sent in [true, false] {
-        let (mut clinic, bed) = (fixtures::Clinic::new().await, Bed::new("h", "w", "bed").unwrap());
+    for sender in [Some("bed"), Some("spot"), None] {
+        let mut clinic = fixtures::Clinic::new().await;
         let (ward, by) = (&clinic.ward, Actor::program("a test"));
-        let names = [bed.device.to_string(), "h_spot".into()];
+        let names = ["h_bed".into(), "h_spot".into()];
         let keys = ward.mqtt().change_keys(&names, KeyChange::Provision, &by).await.unwrap();
         ward.admissions().admit_with(None, [(Field::Name, "Patient A".into())].into(), &by).await.unwrap();
         for name in &names {
             ward.mqtt().assign_device(name, &"P001".parse().unwrap(), &by).await.unwrap();
         }
-        if has_monitor_sent {
+        if let Some(bed) = sender.map(|name| Bed::new("h", "w", name).unwrap()) {
             let mut vitals = Vitals { time: Some(ward.now().wall), ..Vitals::default() };
             vitals.values[..2].copy_from_slice(&[Some(72.0), Some(97.0)]);
             send(ward, &bed, &keys[&bed.device].key, &vitals).await;
@@ -74,7 +74,7 @@ async fn unused_device_does_not_hide_a_monitor_that_is_missing_after_a_restart()
         }
         let alarms = clinic.ward.monitoring().alarms();
         let is_raised = alarms.iter().any(|alarm| alarm.condition == ::alarms::Condition::NoData);
-        assert_eq!(is_raised, has_monitor_sent);
+        assert_eq!(is_raised, sender == Some("bed"), "{sender:?}");
     }
 }
 

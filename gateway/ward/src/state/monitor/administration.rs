@@ -245,6 +245,7 @@ impl Monitor {
     fn forget(&mut self, patient: &PatientId) {
         self.watches.remove(patient);
         self.last.felt.remove(patient);
+        self.last.resumed.remove(patient);
         self.last.gaps.remove(patient);
     }
 

@@ -57,6 +57,8 @@ struct LastSeen {
     changed: IdMap<PatientId, Monotonic>,
     /// When a device last detected body contact.
     felt: IdMap<PatientId, Monotonic>,
+    /// Since when body contact is expected again, after a restart or a standby.
+    resumed: IdMap<PatientId, Monotonic>,
     /// When the patient was last on standby.
     rested: BTreeMap<PatientId, Monotonic>,
     /// When lost samples were last detected.

@@ -142,6 +142,9 @@ impl Monitor {
             }
         }
         self.alarms = resumed;
+        for patient in Vec::from_iter(self.monitoring.keys().cloned()) {
+            self.expect_contact(&patient, now.mono);
+        }
         if !cx.sessions.is_inactive() {
             self.resume_spots(cx, &stored, now);
         }

@@ -107,6 +107,10 @@ impl Monitor {
                     late > Some(OVERDUE_MARGIN) && !cx.devices.worn_by(patient).iter().any(is_there);
                 // A device without body contact is not monitoring the patient.
                 let felt = self.last.felt.get(patient).map(|felt| now.since(*felt).saturating_sub(due));
+                let felt = felt.or_else(|| {
+                    let resumed = now.since(*self.last.resumed.get(patient)?).saturating_sub(due);
+                    Some(resumed.max(self.no_data_age(patient, now)))
+                });
                 let is_bare = |felt: &Duration| *felt >= Duration::from_millis(self.times.unwatched_ms);
                 late.filter(|_| is_gone).or_else(|| felt.filter(is_bare))
             }
@@ -122,12 +126,22 @@ impl Monitor {
             .map(|lost| rested.map_or(lost, |rested| rested.min(lost)))
     }
 
+    /// The age of the open "no data" alarm, which preserves the duration of a loss across a restart.
+    fn no_data_age(&self, patient: &PatientId, now: Monotonic) -> Duration {
+        let open = self.alarms.get(Some(patient), Condition::NoData).filter(|alarm| alarm.is_ongoing());
+        open.map_or(Duration::ZERO, |alarm| alarm.onset().elapsed(now))
+    }
+
+    /// Starts the timeout for body contact, because a restart or a standby discards the time of the last one.
+    pub(super) fn expect_contact(&mut self, patient: &PatientId, now: Monotonic) {
+        if self.monitoring.get(patient).is_some_and(|known| known.coverage.expects_contact()) {
+            self.last.resumed.insert(patient.clone(), now);
+        }
+    }
+
     fn no_data(&mut self, cx: Context<'_>, patient: &PatientId, now: Now) -> Option<Finding> {
-        let lost = self.unmonitored_for(cx, patient, now).map(|lost| {
-            // Use the open alarm's onset, which preserves the duration across a restart.
-            let open = self.alarms.get(Some(patient), Condition::NoData).filter(|alarm| alarm.is_ongoing());
-            open.map_or(lost, |alarm| lost.max(alarm.onset().elapsed(now.mono)))
-        });
+        let lost =
+            self.unmonitored_for(cx, patient, now).map(|lost| lost.max(self.no_data_age(patient, now.mono)));
         let Self { monitoring, times, .. } = self;
         let known = if lost.is_some() {
             monitoring.entry(patient.clone()).or_default()
@@ -205,6 +219,7 @@ impl Monitor {
         self.check_singles(cx, patient, time);
         if cx.directory.is_on_standby(patient, time.wall) {
             self.last.rested.insert(patient.clone(), now);
+            self.expect_contact(patient, now);
             return self.check_score(cx, patient, time);
         }
         if let Some(before) = self.monitoring.get_mut(patient).and_then(|known| known.rated_by.take()) {

@@ -92,6 +92,61 @@ async fn device_without_body_contact_raises_no_data() {
     assert!(seen.needs[0].for_ms >= 120_000, "counted from the last body contact, not the last sample");
 }
 
+/// Sends one reading every 10 s, and returns the priority of the `no data` alarm.
+async fn no_data_after(
+    bed: &mut Bed,
+    seconds: u64,
+    device: DeviceId,
+    reading: TestReading,
+) -> Option<Priority> {
+    for _ in 0..seconds / 10 {
+        bed.wait(10);
+        bed.send_readings(device, &[reading]).await;
+    }
+    let seen = beds(&bed.ward).await.remove(0);
+    seen.needs.iter().find(|need| need.condition == Condition::NoData).map(|need| need.priority)
+}
+
+async fn restart(bed: &mut Bed) {
+    bed.ward.write_journal().await.unwrap();
+    bed.ward = restarted(&bed.ward).await;
+}
+
+#[tokio::test]
+async fn body_contact_is_still_expected_after_a_restart_or_standby() {
+    let (heart, skin) = ((HEART, Ok(70)), (KnownQuantity::SKIN_TEMPERATURE, Ok(36)));
+    for is_restart in [true, false] {
+        for (before, device, after, alarm) in [
+            (heart, BODY, LEAD_OFF, Some(Priority::High)),
+            (heart, DRAWER, skin, Some(Priority::High)),
+            (heart, BODY, heart, None),
+            (skin, BODY, skin, None),
+        ] {
+            let mut bed = Bed::new().await;
+            assert_eq!(no_data_after(&mut bed, 60, BODY, before).await, None);
+            if is_restart {
+                restart(&mut bed).await;
+            } else {
+                let until = bed.ward.now().wall + Duration::from_secs(600);
+                bed.ward.admissions().standby(&id("P001"), Some(until), &by()).await.unwrap();
+                assert_eq!(no_data_after(&mut bed, 590, device, after).await, None);
+            }
+            assert_ne!(no_data_after(&mut bed, 110, device, after).await, Some(Priority::High));
+            assert_eq!(no_data_after(&mut bed, 30, device, after).await, alarm, "{after:?}, {is_restart}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn only_body_contact_ends_no_data_after_a_restart() {
+    let mut bed = Bed::new().await;
+    no_data_after(&mut bed, 60, BODY, (HEART, Ok(70))).await;
+    assert_eq!(no_data_after(&mut bed, 130, BODY, LEAD_OFF).await, Some(Priority::High));
+    restart(&mut bed).await;
+    assert_eq!(no_data_after(&mut bed, 90, BODY, LEAD_OFF).await, Some(Priority::High));
+    assert_eq!(no_data_after(&mut bed, 90, BODY, (HEART, Ok(70))).await, None);
+}
+
 #[tokio::test]
 async fn no_data_counts_from_the_end_of_standby() {
     let mut bed = Bed::new().await;
