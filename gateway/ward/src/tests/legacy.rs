@@ -4,11 +4,11 @@ use ::alarms::{Condition, Sign, State};
 use protocol::vitals::Decimal;
 
 use super::{
-    alarms::Bed,
+    alarms::{BODY, Bed, HEART},
     people::{beds, id},
     *,
 };
-use crate::fixtures::by;
+use crate::fixtures::{by, restarted};
 
 const FEVER: Condition = Condition::TooHigh(Sign::Temperature);
 
@@ -63,6 +63,19 @@ async fn noise_and_replayed_records_do_not_hide_fever() {
 async fn legacy_device_does_not_hide_a_missing_wearable() {
     let mut bed = with_legacy_device("P001").await;
     assert!(send_temperature(&mut bed, "P001", 400, 370, false).await.contains(&Condition::NoData));
+}
+
+#[tokio::test]
+async fn legacy_device_does_not_end_no_data_after_a_restart() {
+    let mut bed = with_legacy_device("P001").await;
+    for _ in 0..6 {
+        bed.wait(10);
+        bed.send_readings(BODY, &[(HEART, Ok(70))]).await;
+    }
+    assert!(send_temperature(&mut bed, "P001", 130, 370, false).await.contains(&Condition::NoData));
+    bed.ward.write_journal().await.unwrap();
+    bed.ward = restarted(&bed.ward).await;
+    assert!(send_temperature(&mut bed, "P001", 90, 370, false).await.contains(&Condition::NoData));
 }
 
 #[tokio::test]

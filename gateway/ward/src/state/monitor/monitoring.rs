@@ -143,7 +143,7 @@ impl Monitor {
         }
         self.alarms = resumed;
         for patient in Vec::from_iter(self.monitoring.keys().cloned()) {
-            self.expect_contact(&patient, now.mono);
+            self.resume_contact(&patient, now.mono);
         }
         if !cx.sessions.is_inactive() {
             self.resume_spots(cx, &stored, now);

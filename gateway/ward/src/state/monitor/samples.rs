@@ -90,7 +90,7 @@ impl Monitor {
         let may_send_spots = capabilities.may_send_spots;
         // If the patient also has a contact-detecting device, a legacy sample only starts the timeout, so that it
         // cannot mask that device's absence.
-        let is_first = || !self.last.felt.contains_key(patient);
+        let is_first = || !self.last.felt.contains_key(patient) && !self.last.resumed.contains_key(patient);
         let is_felt = sample.insecure_origin().is_some() && (cannot_feel && !is_replayed(sample) || is_first())
             // A monitor reports no sensor faults, so the timeout also starts if it has never measured anything.
             || may_send_spots && is_first() && has_body_contact(sample) == Some(false);

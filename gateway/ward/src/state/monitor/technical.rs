@@ -108,8 +108,8 @@ impl Monitor {
                 // A device without body contact is not monitoring the patient.
                 let felt = self.last.felt.get(patient).map(|felt| now.since(*felt).saturating_sub(due));
                 let felt = felt.or_else(|| {
-                    let resumed = now.since(*self.last.resumed.get(patient)?).saturating_sub(due);
-                    Some(resumed.max(self.no_data_age(patient, now)))
+                    let resumed = self.last.resumed.get(patient).filter(|_| self.expects_contact(patient))?;
+                    Some(now.since(*resumed).saturating_sub(due).max(self.no_data_age(patient, now)))
                 });
                 let is_bare = |felt: &Duration| *felt >= Duration::from_millis(self.times.unwatched_ms);
                 late.filter(|_| is_gone).or_else(|| felt.filter(is_bare))
@@ -132,9 +132,13 @@ impl Monitor {
         open.map_or(Duration::ZERO, |alarm| alarm.onset().elapsed(now))
     }
 
+    fn expects_contact(&self, patient: &PatientId) -> bool {
+        self.monitoring.get(patient).is_some_and(|known| known.coverage.expects_contact())
+    }
+
     /// Starts the timeout for body contact, because a restart or a standby discards the time of the last one.
-    pub(super) fn expect_contact(&mut self, patient: &PatientId, now: Monotonic) {
-        if self.monitoring.get(patient).is_some_and(|known| known.coverage.expects_contact()) {
+    pub(super) fn resume_contact(&mut self, patient: &PatientId, now: Monotonic) {
+        if self.expects_contact(patient) {
             self.last.resumed.insert(patient.clone(), now);
         }
     }
@@ -219,7 +223,7 @@ impl Monitor {
         self.check_singles(cx, patient, time);
         if cx.directory.is_on_standby(patient, time.wall) {
             self.last.rested.insert(patient.clone(), now);
-            self.expect_contact(patient, now);
+            self.resume_contact(patient, now);
             return self.check_score(cx, patient, time);
         }
         if let Some(before) = self.monitoring.get_mut(patient).and_then(|known| known.rated_by.take()) {

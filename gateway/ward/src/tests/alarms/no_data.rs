@@ -148,6 +148,15 @@ async fn only_body_contact_ends_no_data_after_a_restart() {
 }
 
 #[tokio::test]
+async fn body_contact_is_not_expected_after_staff_stop_monitoring() {
+    let mut bed = Bed::new().await;
+    no_data_after(&mut bed, 60, BODY, (HEART, Ok(70))).await;
+    restart(&mut bed).await;
+    bed.ward.monitoring().unmonitor(&id("P001"), Sign::HeartRate, &by()).await.unwrap();
+    assert_eq!(no_data_after(&mut bed, 200, BODY, (KnownQuantity::SKIN_TEMPERATURE, Ok(36))).await, None);
+}
+
+#[tokio::test]
 async fn no_data_counts_from_the_end_of_standby() {
     let mut bed = Bed::new().await;
     bed.send_readings(BODY, &[(HEART, Ok(70))]).await;
