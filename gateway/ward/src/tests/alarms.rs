@@ -73,6 +73,13 @@ impl Bed {
         self.time.0.fetch_add(seconds, Ordering::Relaxed);
     }
 
+    /// Restarts the ward after its pending writes.
+    pub(super) async fn restart(&mut self) {
+        self.ward.write_journal().await.unwrap();
+        self.ward.monitoring().save_monitoring().await.unwrap();
+        self.ward = restarted(&self.ward).await;
+    }
+
     /// Accepts every alarm that is calling staff.
     pub(super) fn accept_calls(&self) {
         for call in self.ward.monitoring().alarms().iter().filter(|alarm| alarm.call.is_some()) {

@@ -67,6 +67,7 @@ async fn unused_device_does_not_hide_a_monitor_that_is_missing_after_a_restart()
             vitals.values[..2].copy_from_slice(&[Some(72.0), Some(97.0)]);
             send(ward, &bed, &keys[&bed.device].key, &vitals).await;
         }
+        ward.monitoring().save_monitoring().await.unwrap();
         clinic.restart().await;
         for _ in 0..60 {
             clinic.wait_without_disk(1);

@@ -8,7 +8,7 @@ use super::{
     people::{beds, id},
     *,
 };
-use crate::fixtures::{by, restarted};
+use crate::fixtures::by;
 
 const FEVER: Condition = Condition::TooHigh(Sign::Temperature);
 
@@ -73,8 +73,7 @@ async fn legacy_device_does_not_end_no_data_after_a_restart() {
         bed.send_readings(BODY, &[(HEART, Ok(70))]).await;
     }
     assert!(send_temperature(&mut bed, "P001", 130, 370, false).await.contains(&Condition::NoData));
-    bed.ward.write_journal().await.unwrap();
-    bed.ward = restarted(&bed.ward).await;
+    bed.restart().await;
     assert!(send_temperature(&mut bed, "P001", 90, 370, false).await.contains(&Condition::NoData));
 }
 

@@ -107,11 +107,6 @@ async fn no_data_after(
     seen.needs.iter().find(|need| need.condition == Condition::NoData).map(|need| need.priority)
 }
 
-async fn restart(bed: &mut Bed) {
-    bed.ward.write_journal().await.unwrap();
-    bed.ward = restarted(&bed.ward).await;
-}
-
 #[tokio::test]
 async fn body_contact_is_still_expected_after_a_restart_or_standby() {
     let (heart, skin) = ((HEART, Ok(70)), (KnownQuantity::SKIN_TEMPERATURE, Ok(36)));
@@ -125,7 +120,7 @@ async fn body_contact_is_still_expected_after_a_restart_or_standby() {
             let mut bed = Bed::new().await;
             assert_eq!(no_data_after(&mut bed, 60, BODY, before).await, None);
             if is_restart {
-                restart(&mut bed).await;
+                bed.restart().await;
             } else {
                 let until = bed.ward.now().wall + Duration::from_secs(600);
                 bed.ward.admissions().standby(&id("P001"), Some(until), &by()).await.unwrap();
@@ -142,7 +137,7 @@ async fn only_body_contact_ends_no_data_after_a_restart() {
     let mut bed = Bed::new().await;
     no_data_after(&mut bed, 60, BODY, (HEART, Ok(70))).await;
     assert_eq!(no_data_after(&mut bed, 130, BODY, LEAD_OFF).await, Some(Priority::High));
-    restart(&mut bed).await;
+    bed.restart().await;
     assert_eq!(no_data_after(&mut bed, 90, BODY, LEAD_OFF).await, Some(Priority::High));
     assert_eq!(no_data_after(&mut bed, 90, BODY, (HEART, Ok(70))).await, None);
 }
@@ -151,7 +146,7 @@ async fn only_body_contact_ends_no_data_after_a_restart() {
 async fn body_contact_is_not_expected_after_staff_stop_monitoring() {
     let mut bed = Bed::new().await;
     no_data_after(&mut bed, 60, BODY, (HEART, Ok(70))).await;
-    restart(&mut bed).await;
+    bed.restart().await;
     bed.ward.monitoring().unmonitor(&id("P001"), Sign::HeartRate, &by()).await.unwrap();
     assert_eq!(no_data_after(&mut bed, 200, BODY, (KnownQuantity::SKIN_TEMPERATURE, Ok(36))).await, None);
 }
