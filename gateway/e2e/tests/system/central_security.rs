@@ -13,6 +13,8 @@ use crate::{
     support::{Program, TestHost, region::Region, until, ward::wait_for_group_key},
 };
 
+const RECORDS: &str = "vitalward.from.south.records";
+
 #[test]
 fn revoked_tokens_and_certificates_stay_rejected() {
     let Some(mut region) = Region::open() else { return };
@@ -169,7 +171,6 @@ async fn flood(login: NatsSettings, subject: &'static str, count: usize, bytes: 
 
 #[test]
 fn flooding_clinic_cannot_silence_another_or_block_its_records() {
-    const RECORDS: &str = "vitalward.from.south.records";
     const SNAPSHOTS: &str = "vitalward.from.south.now";
     let Some(region) = Region::open() else { return };
     let mut north = region.north(TestHost::new());
@@ -212,18 +213,28 @@ fn flooding_clinic_cannot_silence_another_or_block_its_records() {
         runtime.block_on(south.request(RECORDS, batch.clone().into())).ok();
         (region.number("SELECT count(*) FROM samples WHERE clinic = 'south'") == 1).then_some(())
     });
+}
 
-    // An unpaced backlog is stored up to the limit, and the rest is requested without waiting for another batch.
-    let now = Clock::start().now().wall;
-    let backlog: Vec<_> = (1..1_000).map(|n| simulated_batch(n, 1, now).encode().unwrap()).collect();
+/// Needs its own server, because the end of an earlier flood would count towards the limit.
+#[test]
+fn unpaced_backlog_is_stored_up_to_the_limit_and_the_rest_is_requested() {
+    let Some(region) = Region::open() else { return };
+    region.central().wait(&json!({"event": "part", "part": "intake", "works": true}));
+    let (runtime, now) = (Runtime::new().unwrap(), Clock::start().now().wall);
+    let south = runtime.block_on(region.login("south").connect()).unwrap();
+    let batch = |n| simulated_batch(n, 1, now).encode().unwrap().into();
+    until("the stream accepts a batch", || runtime.block_on(south.request(RECORDS, batch(0))), Result::is_ok)
+        .unwrap();
+
+    let backlog: Vec<_> = (1..1_000).map(batch).collect();
     runtime.block_on(async {
         for batch in backlog {
-            south.publish(RECORDS, batch.into()).await.unwrap();
+            south.publish(RECORDS, batch).await.unwrap();
         }
         south.flush().await.unwrap();
     });
-    north.until("south is asked to resend", || {
-        (region.number("SELECT count(hole) FROM lives WHERE clinic = 'south'") == 1).then_some(())
-    });
-    assert!(region.number("SELECT count(*) FROM samples WHERE clinic = 'south'") > 100);
+    let holes = || region.number("SELECT count(hole) FROM lives WHERE clinic = 'south'");
+    until("south is asked to resend", holes, |holes| *holes == 1);
+    let stored = region.number("SELECT count(*) FROM samples WHERE clinic = 'south'");
+    assert!(stored > 100, "only {stored} batches were stored");
 }
