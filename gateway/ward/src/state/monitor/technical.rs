@@ -106,11 +106,11 @@ impl Monitor {
                 let is_gone =
                     late > Some(OVERDUE_MARGIN) && !cx.devices.worn_by(patient).iter().any(is_there);
                 // A device without body contact is not monitoring the patient.
-                let felt = self.last.felt.get(patient).map(|felt| now.since(*felt).saturating_sub(due));
-                let felt = felt.or_else(|| {
-                    let resumed = self.last.resumed.get(patient).filter(|_| self.expects_contact(patient))?;
-                    Some(now.since(*resumed).saturating_sub(due).max(self.no_data_age(patient, now)))
-                });
+                let felt = self.last.felt.get(patient);
+                let resumed = self.last.resumed.get(patient).filter(|_| self.expects_contact(patient));
+                // Only contact after a restart ends an alarm that was open before it.
+                let open = if felt > resumed { Duration::ZERO } else { self.no_data_age(patient, now) };
+                let felt = felt.or(resumed).map(|at| now.since(*at).saturating_sub(due).max(open));
                 let is_bare = |felt: &Duration| *felt >= Duration::from_millis(self.times.unwatched_ms);
                 late.filter(|_| is_gone).or_else(|| felt.filter(is_bare))
             }

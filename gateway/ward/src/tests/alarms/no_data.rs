@@ -134,12 +134,15 @@ async fn body_contact_is_still_expected_after_a_restart_or_standby() {
 
 #[tokio::test]
 async fn only_body_contact_ends_no_data_after_a_restart() {
-    let mut bed = Bed::new().await;
-    no_data_after(&mut bed, 60, BODY, (HEART, Ok(70))).await;
-    assert_eq!(no_data_after(&mut bed, 130, BODY, LEAD_OFF).await, Some(Priority::High));
-    bed.restart().await;
-    assert_eq!(no_data_after(&mut bed, 90, BODY, LEAD_OFF).await, Some(Priority::High));
-    assert_eq!(no_data_after(&mut bed, 90, BODY, (HEART, Ok(70))).await, None);
+    // The higher rate leaves a physiological alarm open as well.
+    for rate in [70, 190] {
+        let mut bed = Bed::new().await;
+        no_data_after(&mut bed, 60, BODY, (HEART, Ok(rate))).await;
+        assert_eq!(no_data_after(&mut bed, 130, BODY, LEAD_OFF).await, Some(Priority::High));
+        bed.restart().await;
+        assert_eq!(no_data_after(&mut bed, 90, BODY, LEAD_OFF).await, Some(Priority::High), "{rate}");
+        assert_eq!(no_data_after(&mut bed, 90, BODY, (HEART, Ok(70))).await, None);
+    }
 }
 
 #[tokio::test]
