@@ -264,7 +264,11 @@ fn radio_program_gets_secrets_on_stdin_and_encoded_names() {
     ward.gateway().wait(&joined("IEEE"));
     ward.cli_json(&["hotspot", "open"]);
     ward.gateway().signal("TERM");
-    assert!(!format!("{:?}", ward.take_gateway().end()).contains("psk"));
+    // The output includes random names, which can contain "psk" but not "psk=".
+    let output = format!("{:?}", ward.take_gateway().end());
+    for secret in ["psk=", "sae_password", "f42c6fc52df0ebef", "and $HOME"] {
+        assert!(!output.contains(secret), "{output}");
+    }
     assert_eq!(noted("calls"), "close open close join open close join open close ");
 
     fs::remove_file(&program).unwrap();
