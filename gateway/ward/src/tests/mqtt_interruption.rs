@@ -107,12 +107,43 @@ async fn brief_interruptions_share_a_low_alarm_that_stays_open_until_accepted() 
         scene.set_connected(false);
         assert_eq!(scene.priority_after(seconds), Some(Priority::Low));
         scene.set_connected(true);
-        assert_eq!(scene.priority_after(600), Some(Priority::Low));
+        assert_eq!(scene.priority_after(240), Some(Priority::Low));
     }
     scene.restart_after(5).await;
     assert_eq!(scene.priority_after(5), Some(Priority::Low));
     scene.accept(&scene.alarm_after(1).unwrap());
     assert!(scene.alarm_after(1).is_none());
+}
+
+#[tokio::test]
+async fn unaccepted_brief_interruption_calls_staff_after_15_minutes() {
+    let scene = Scene::new(CUFF).await;
+    scene.set_connected(false);
+    let number = scene.alarm_after(1).unwrap().number;
+    scene.set_connected(true);
+    assert_eq!(scene.priority_after(898), Some(Priority::Low));
+    let alarm = scene.alarm_after(1).unwrap();
+    assert_eq!((alarm.number, alarm.priority, alarm.is_called()), (number, Priority::Medium, true));
+    scene.accept(&alarm);
+    assert!(scene.alarm_after(1).is_none());
+}
+
+#[tokio::test]
+async fn restart_loop_without_the_broker_calls_staff_after_15_minutes() {
+    for is_accepted in [false, true] {
+        let mut scene = Scene::new(CUFF).await;
+        scene.set_connected(false);
+        let first = scene.alarm_after(1).unwrap();
+        if is_accepted {
+            scene.accept(&first);
+        }
+        for round in 1..=18 {
+            scene.restart_after(5).await;
+            scene.set_connected(false);
+            let alarm = scene.alarm_after(45).unwrap();
+            assert_eq!(alarm.is_called() && !alarm.was_accepted(), round == 18, "{round}, {is_accepted}");
+        }
+    }
 }
 
 #[tokio::test]

@@ -1,6 +1,8 @@
 //! The alarm for spot checks that an interrupted MQTT subscription may have lost.
 
-use alarms::{Condition, Finding};
+use std::time::Duration;
+
+use alarms::{Alarm, Condition, Finding, Priority};
 use protocol::{id::DeviceId, time::Now};
 
 use super::Monitor;
@@ -8,6 +10,9 @@ use crate::state::{
     devices::Devices,
     health::subscriptions::{DeviceCounts, Interruption},
 };
+
+/// How long the alarm may stay at low priority, which calls no one. Even a brief interruption can lose a critical reading.
+const MAX_LOW_PRIORITY: Duration = Duration::from_mins(15);
 
 impl Monitor {
     /// Counts the MQTT devices in use. `active` lists those with an active key, and whether each has ever sent.
@@ -35,6 +40,11 @@ impl Monitor {
         if let Some(interruption) = interruption {
             let found = Finding { since: Some(interruption.length), ..Finding::of(interruption.priority) };
             self.alarms.find(None, Condition::MqttInterrupted, Some(found), now);
+        }
+        let is_overdue =
+            |alarm: &Alarm| !alarm.is_called() && alarm.began.elapsed(now.mono) >= MAX_LOW_PRIORITY;
+        if self.alarms.get(None, Condition::MqttInterrupted).is_some_and(is_overdue) {
+            self.alarms.find(None, Condition::MqttInterrupted, Some(Finding::of(Priority::Medium)), now);
         }
     }
 }
