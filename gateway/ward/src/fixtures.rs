@@ -278,6 +278,11 @@ impl Clinic {
         self.ward.with_alarms(State::change_shifts);
     }
 
+    /// Restart the ward afterwards, because its monotonic time also goes back.
+    pub fn set_clock_back(&self, seconds: u64) {
+        self.time.0.fetch_sub(seconds, Ordering::Relaxed);
+    }
+
     pub async fn wait(&self, seconds: u64) {
         self.wait_without_disk(seconds);
         self.ward.personnel().follow_rotas().await;

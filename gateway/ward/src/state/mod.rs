@@ -19,7 +19,7 @@ pub(crate) mod sessions;
 pub(crate) mod trials;
 pub(crate) mod uploads;
 
-use alarms::{Change, Condition, Priority, Step};
+use alarms::{Change, Condition, Step};
 use gateway_model::{
     actor::Actor,
     journal::JournalEvent,
@@ -112,11 +112,14 @@ impl State {
         (monitor, Context { directory, sessions, phones, clocks, devices, messaging })
     }
 
-    /// Counts the downtime before this start as an interruption of the MQTT subscriptions. It continues that of an open medium alarm.
+    /// Counts the downtime before this start as an interruption of the MQTT subscriptions. It continues that of an open
+    /// alarm that has called staff, or whose age is unknown.
     fn resume_mqtt_interruption(&mut self, now: Now) {
         let open = self.monitor.alarms().get(None, Condition::MqttInterrupted);
-        let open = open.filter(|alarm| alarm.priority > Priority::Low).map(|alarm| alarm.began.wall);
-        let Some(began) = open.or_else(|| self.liveness.last_downtime()) else { return };
+        let open = open.filter(|alarm| alarm.is_called() || alarm.began.wall > now.wall);
+        let Some(began) = open.map(|alarm| alarm.began.wall).or_else(|| self.liveness.last_downtime()) else {
+            return;
+        };
         self.health.resume_interruption(now.wall.since(began), now.mono);
         // The length is unknown if the clock went back.
         if open.is_some() || began > now.wall {
@@ -125,6 +128,9 @@ impl State {
     }
 
     pub(crate) fn check_mqtt_interruption(&mut self, active_devices: &[(DeviceId, bool)], now: Now) {
+        if let Some(age) = self.monitor.overdue_mqtt_interruption(now) {
+            self.health.report_subscription_outage(age);
+        }
         let count = || self.monitor.count_mqtt_devices(&self.devices, active_devices);
         let interruption = self.health.check_subscriptions(count, now.mono);
         self.monitor.check_mqtt_interruption(interruption, now);

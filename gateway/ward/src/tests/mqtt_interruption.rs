@@ -143,7 +143,25 @@ async fn restart_loop_without_the_broker_calls_staff_after_15_minutes() {
             let alarm = scene.alarm_after(45).unwrap();
             assert_eq!(alarm.is_called() && !alarm.was_accepted(), round == 18, "{round}, {is_accepted}");
         }
+        scene.accept(&scene.alarm_after(1).unwrap());
+        assert!(scene.alarm_after(1).unwrap().was_accepted());
+        scene.set_connected(true);
+        let alarm = scene.alarm_after(1).unwrap();
+        assert_eq!((alarm.priority, alarm.was_accepted()), (Priority::Medium, false));
+        // The interruption's length is accurate to one check.
+        assert!(alarm.began.wall.abs_diff(first.began.wall) <= Duration::from_secs(1));
     }
+}
+
+#[tokio::test]
+async fn restart_calls_staff_if_the_clock_was_set_back_to_before_the_alarm() {
+    let mut scene = Scene::new(CUFF).await;
+    assert!(scene.alarm_after(120).is_none());
+    scene.set_connected(false);
+    assert_eq!(scene.priority_after(1), Some(Priority::Low));
+    scene.clinic.set_clock_back(100);
+    scene.restart_after(5).await;
+    assert_eq!(scene.priority_after(1), Some(Priority::Medium));
 }
 
 #[tokio::test]

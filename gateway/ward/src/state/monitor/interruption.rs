@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use alarms::{Alarm, Condition, Finding, Priority};
+use alarms::{Condition, Finding};
 use protocol::{id::DeviceId, time::Now};
 
 use super::Monitor;
@@ -27,6 +27,12 @@ impl Monitor {
         counts
     }
 
+    /// The alarm's age, if it has stayed at low priority for too long.
+    pub(crate) fn overdue_mqtt_interruption(&self, now: Now) -> Option<Duration> {
+        let alarm = self.alarms.get(None, Condition::MqttInterrupted).filter(|alarm| !alarm.is_called())?;
+        Some(alarm.began.elapsed(now.mono)).filter(|age| *age >= MAX_LOW_PRIORITY)
+    }
+
     /// Raises the alarm, and keeps it open until staff accept it after the reconnection. Only then can they see what is
     /// missing, so the reconnection replaces an alarm that they accepted earlier.
     pub(crate) fn check_mqtt_interruption(&mut self, interruption: Option<Interruption>, now: Now) {
@@ -40,11 +46,6 @@ impl Monitor {
         if let Some(interruption) = interruption {
             let found = Finding { since: Some(interruption.length), ..Finding::of(interruption.priority) };
             self.alarms.find(None, Condition::MqttInterrupted, Some(found), now);
-        }
-        let is_overdue =
-            |alarm: &Alarm| !alarm.is_called() && alarm.began.elapsed(now.mono) >= MAX_LOW_PRIORITY;
-        if self.alarms.get(None, Condition::MqttInterrupted).is_some_and(is_overdue) {
-            self.alarms.find(None, Condition::MqttInterrupted, Some(Finding::of(Priority::Medium)), now);
         }
     }
 }
