@@ -100,3 +100,18 @@ async fn technical_events_do_not_push_an_alarm_out_of_the_feed() {
     assert_eq!(events.len(), 2);
     assert!(events.iter().all(|event| matches!(event.happening, JournalEvent::Alarm { .. })), "{events:?}");
 }
+
+#[tokio::test]
+async fn alarm_that_ended_unaccepted_keeps_its_priority_in_the_history() {
+    let clinic = Clinic::new().await;
+    admit_patient(&clinic.ward, "A").await;
+    for found in [Some(Finding::of(Priority::High)), None] {
+        clinic.ward.with_alarms(|state, now| {
+            state.monitor.alarms_mut().find(Some(&id("P001")), Condition::NoData, found, now);
+        });
+    }
+    clinic.ward.write_journal().await.unwrap();
+    let past = clinic.ward.records().visible_alarms(15, |_| true).await.unwrap();
+    let listed = Vec::from_iter(past.iter().map(|alarm| (alarm.priority, alarm.ended.is_some())));
+    assert_eq!(listed, [(Priority::High, true)]);
+}

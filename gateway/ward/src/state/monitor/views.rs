@@ -164,6 +164,7 @@ impl Monitor {
                 (view.course.advice, view.course.missing_sign) = (None, None);
                 AlarmView {
                     state: AlarmState::Off,
+                    priority: alarm.priority,
                     // Omit the advice, because an ended alarm needs no action.
                     text: view.plain_text().to_owned(),
                     what: None,
