@@ -24,7 +24,7 @@ const ITEMS_PER_MESSAGE: u32 = 1_024;
 const SAVE_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(crate) fn serve(follower: &Follower, socket: TcpStream) {
-    let source = socket.peer_addr().ok();
+    let (source, mut link) = (socket.peer_addr().ok(), Link::new(follower));
     let Authenticated { mut wire, secret } = match Wire::accept(socket, &follower.doctor, &|by_code| {
         follower.credential(by_code)
     }) {
@@ -34,11 +34,10 @@ pub(crate) fn serve(follower: &Follower, socket: TcpStream) {
         }
     };
     follower.link_state().heard = follower.clock.now().mono;
-    let mut link = Link { follower, turn: 0, file: Vec::new() };
-    let ended = link.begin().and_then(|()| match secret {
+    let ended = match secret {
         Some(secret) => link.pair(Partner { address: String::new(), secret }),
-        None => link.follow(&mut wire),
-    });
+        None => link.begin(|_| Ok(())).and_then(|()| link.follow(&mut wire)),
+    };
     let mut holding = follower.write_state();
     if holding.turn == link.turn {
         holding.replica = None;
@@ -71,18 +70,29 @@ struct Link<'a> {
     follower: &'a Follower,
     /// This connection's sequence number. Only the newest connection may write.
     turn: u64,
+    /// The number of pairings before this connection's handshake. A later pairing revokes its credential.
+    pairings: u64,
     /// The bytes received so far of the current sample file.
     file: Vec<u8>,
 }
 
-impl Link<'_> {
-    fn begin(&mut self) -> Result<(), LinkEnd> {
+impl<'a> Link<'a> {
+    fn new(follower: &'a Follower) -> Self {
+        Self { follower, turn: 0, pairings: follower.link_state().pairings, file: Vec::new() }
+    }
+
+    /// Replaces the previous connection, and runs `first_step` before another connection can replace this one.
+    fn begin(&mut self, first_step: impl FnOnce(&mut Replica) -> Result<(), LinkEnd>) -> Result<(), LinkEnd> {
         let mut holding = self.follower.write_state();
         holding.ensure_open()?;
+        if self.follower.link_state().pairings != self.pairings {
+            return Err(LinkEnd::failure("the replica was paired again while this connection was opening"));
+        }
         holding.turn += 1;
         (self.turn, holding.replica) = (holding.turn, None);
-        holding.replica = Some(self.follower.replica()?);
-        Ok(())
+        let done = first_step(holding.replica.insert(self.follower.replica()?));
+        self.follower.link_state().heard = self.follower.clock.now().mono;
+        done
     }
 
     fn with<T>(&self, step: impl FnOnce(&mut Replica) -> Result<T, LinkEnd>) -> Result<T, LinkEnd> {
@@ -98,10 +108,11 @@ impl Link<'_> {
     }
 
     /// Stores the pairing secret locally, until the primary's copy of the same row is replicated.
-    fn pair(&self, first: Partner) -> Result<(), LinkEnd> {
-        self.with(|replica| {
+    fn pair(&mut self, first: Partner) -> Result<(), LinkEnd> {
+        let follower = self.follower;
+        self.begin(|replica| {
             replica.tables(|ledger| ledger.save_partner(Role::Second, &first))?;
-            self.follower.link_state().mark_paired(first.secret);
+            follower.link_state().mark_paired(first.secret);
             Ok(())
         })
     }
@@ -214,5 +225,43 @@ impl Link<'_> {
             (follows.whole_until, follows.was_waited_for) = (Some(commit.time), commit.is_waited_for);
             Ok(())
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crypto::Secret;
+    use host::Clock;
+
+    use super::*;
+    use crate::replica::tests::follower;
+
+    fn pair(follower: &Follower) -> Result<(), LinkEnd> {
+        Link::new(follower).pair(Partner { address: String::new(), secret: Secret::new([3; 32]) })
+    }
+
+    #[test]
+    fn reconnecting_primary_cannot_interrupt_a_pairing() {
+        let folder = tempfile::tempdir().unwrap();
+        let follower = follower(folder.path(), Clock::start());
+        std::thread::scope(|scope| {
+            let pairing = scope.spawn(|| (0..100).try_for_each(|_| pair(&follower)).unwrap());
+            while !pairing.is_finished() {
+                Link::new(&follower).begin(|_| Ok(())).ok();
+                std::thread::yield_now();
+            }
+        });
+    }
+
+    #[test]
+    fn connection_from_before_a_pairing_cannot_replace_the_new_primarys() {
+        let folder = tempfile::tempdir().unwrap();
+        let follower = follower(folder.path(), Clock::start());
+        let mut old = Link::new(&follower);
+        pair(&follower).unwrap();
+        let mut new = Link::new(&follower);
+        new.begin(|_| Ok(())).unwrap();
+        assert!(old.begin(|_| Ok(())).is_err());
+        assert!(new.with(|_| Ok(())).is_ok());
     }
 }

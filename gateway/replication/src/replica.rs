@@ -115,6 +115,8 @@ pub(crate) struct LinkState {
     /// The notification servers whose last health check failed.
     pub(crate) failing_channels: BTreeSet<String>,
     secret: Option<Secret<purpose::PartnerKey>>,
+    /// How often `secret` has been replaced since the process started.
+    pub(crate) pairings: u64,
     /// The current pairing code, its expiry and the attempts remaining.
     code: Option<(PairingCode, Monotonic, u8)>,
 }
@@ -147,6 +149,7 @@ impl WriteState {
 impl LinkState {
     pub(crate) fn mark_paired(&mut self, secret: Secret<purpose::PartnerKey>) {
         (self.secret, self.code, self.follows.is_dismissed) = (Some(secret), None, false);
+        self.pairings += 1;
     }
 
     pub(crate) fn mark_connected(&mut self, first_has: Vec<LocalFeature>) {
@@ -199,6 +202,7 @@ impl ReplicaServer {
                 heard: Monotonic(0),
                 failing_channels: BTreeSet::new(),
                 secret,
+                pairings: 0,
                 code: None,
             };
             let follower = Arc::new(Follower {
@@ -443,7 +447,7 @@ impl Follower {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};
 
     use gateway_model::configuration::ServiceKind;
@@ -463,7 +467,7 @@ mod tests {
         }
     }
 
-    fn follower(folder: &Path, clock: Clock) -> Follower {
+    pub(crate) fn follower(folder: &Path, clock: Clock) -> Follower {
         let key = Secret::new([1; 32]);
         std::fs::write(folder.join(DATABASE), "").unwrap();
         Replica::prepare(&folder.join(DATABASE), &key).unwrap();
@@ -480,6 +484,7 @@ mod tests {
             heard: Monotonic(0),
             failing_channels: BTreeSet::new(),
             secret: Some(Secret::new([2; 32])),
+            pairings: 0,
             code: None,
         };
         Follower {
