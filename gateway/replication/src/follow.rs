@@ -117,13 +117,19 @@ impl<'a> Link<'a> {
         })
     }
 
+    /// Records that the primary has removed this replica, unless it has been paired again since.
+    fn dismiss(&self) {
+        let mut state = self.follower.link_state();
+        state.follows.is_dismissed |= state.pairings == self.pairings;
+    }
+
     fn follow(&mut self, wire: &mut Wire) -> Result<(), LinkEnd> {
         wire.set_timeout(PRIMARY_TIMEOUT);
         let follower = self.follower;
         let (schema, settings, has) = match wire.receive()?.0 {
             FromPrimary::Hello { schema, settings, has, .. } => (schema, settings, has),
             FromPrimary::Dismissed => {
-                follower.link_state().follows.is_dismissed = true;
+                self.dismiss();
                 return Ok(());
             }
             _ => return Err(LinkEnd::invalid_message()),
@@ -263,5 +269,9 @@ mod tests {
         new.begin(|_| Ok(())).unwrap();
         assert!(old.begin(|_| Ok(())).is_err());
         assert!(new.with(|_| Ok(())).is_ok());
+        for (link, is_dismissed) in [(old, false), (new, true)] {
+            link.dismiss();
+            assert_eq!(follower.link_state().follows.is_dismissed, is_dismissed);
+        }
     }
 }
