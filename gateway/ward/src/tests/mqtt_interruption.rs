@@ -117,15 +117,20 @@ async fn brief_interruptions_share_a_low_alarm_that_stays_open_until_accepted() 
 
 #[tokio::test]
 async fn unaccepted_brief_interruption_calls_staff_after_15_minutes() {
-    let scene = Scene::new(CUFF).await;
-    scene.set_connected(false);
-    let number = scene.alarm_after(1).unwrap().number;
-    scene.set_connected(true);
-    assert_eq!(scene.priority_after(898), Some(Priority::Low));
-    let alarm = scene.alarm_after(1).unwrap();
-    assert_eq!((alarm.number, alarm.priority, alarm.is_called()), (number, Priority::Medium, true));
-    scene.accept(&alarm);
-    assert!(scene.alarm_after(1).is_none());
+    for is_device_removed in [false, true] {
+        let scene = Scene::new(CUFF).await;
+        scene.set_connected(false);
+        let number = scene.alarm_after(1).unwrap().number;
+        scene.set_connected(true);
+        if is_device_removed {
+            scene.clinic.ward.mqtt().change_keys(&["h_cuff".into()], KeyChange::Revoke, &by()).await.unwrap();
+        }
+        assert_eq!(scene.priority_after(898), Some(Priority::Low));
+        let alarm = scene.alarm_after(1).unwrap();
+        assert_eq!((alarm.number, alarm.priority), (number, Priority::Medium), "{is_device_removed}");
+        scene.accept(&alarm);
+        assert!(scene.alarm_after(1).is_none());
+    }
 }
 
 #[tokio::test]

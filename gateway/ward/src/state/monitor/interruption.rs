@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use alarms::{Condition, Finding};
+use alarms::{Condition, Finding, Priority};
 use protocol::{id::DeviceId, time::Now};
 
 use super::Monitor;
@@ -46,6 +46,9 @@ impl Monitor {
         if let Some(interruption) = interruption {
             let found = Finding { since: Some(interruption.length), ..Finding::of(interruption.priority) };
             self.alarms.find(None, Condition::MqttInterrupted, Some(found), now);
+        } else if self.overdue_mqtt_interruption(now).is_some() {
+            // The last spot-check device is no longer in use, but its reading may still be missing.
+            self.alarms.find(None, Condition::MqttInterrupted, Some(Finding::of(Priority::Medium)), now);
         }
     }
 }
