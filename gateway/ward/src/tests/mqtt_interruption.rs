@@ -270,6 +270,28 @@ async fn revoking_the_last_spot_devices_key_lets_the_alarm_end() {
 }
 
 #[tokio::test]
+async fn removing_the_last_spot_device_does_not_delay_or_prevent_the_call() {
+    for (is_accepted, is_queue_lost) in [(false, false), (false, true), (true, false), (true, true)] {
+        let scene = Scene::new(CUFF).await;
+        scene.set_connected(false);
+        let low = scene.alarm_after(30).unwrap();
+        if is_accepted {
+            scene.accept(&low);
+        }
+        scene.clinic.ward.mqtt().change_keys(&["h_cuff".into()], KeyChange::Revoke, &by()).await.unwrap();
+        if is_queue_lost {
+            scene.clinic.ward.report_health(Health::report_possible_loss);
+            scene.set_connected(true);
+        }
+        let alarm = scene.alarm_after(if is_queue_lost { 1 } else { 30 });
+        let call = alarm.as_ref().map(|alarm| (alarm.priority, alarm.call.owner()));
+        assert_eq!(call, Some((Priority::Medium, None)), "{is_accepted}, {is_queue_lost}");
+        scene.accept(&alarm.unwrap());
+        assert!(scene.alarm_after(1).is_none());
+    }
+}
+
+#[tokio::test]
 async fn restart_during_an_interruption_keeps_the_call_at_reconnection() {
     let mut scene = Scene::new(CUFF).await;
     scene.set_connected(false);

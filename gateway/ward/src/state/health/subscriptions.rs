@@ -27,11 +27,12 @@ pub(super) struct Subscriptions {
     is_loss_possible: bool,
 }
 
-/// The numbers of MQTT devices with an active key.
+/// A summary of the MQTT devices with an active key.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct DeviceCounts {
-    /// Assigned devices whose silence raises no alarm.
-    pub(crate) spot: usize,
+    /// Whether a patient has a device whose silence raises no alarm. A removed device counts while the alarm is at low
+    /// priority, because its reading may still be missing.
+    pub(crate) has_spot: bool,
     /// The other devices that have ever sent a message.
     pub(crate) other: usize,
 }
@@ -96,8 +97,8 @@ impl Health {
         let is_long = length >= MAX_TOLERATED || to_fill.is_some_and(|to_fill| length >= to_fill);
         let calls_staff = is_long || *is_loss_possible;
         (*outage, *is_loss_possible) =
-            if is_over || devices.spot == 0 { Default::default() } else { (length, calls_staff) };
-        (devices.spot > 0).then_some(Interruption {
+            if is_over || !devices.has_spot { Default::default() } else { (length, calls_staff) };
+        devices.has_spot.then_some(Interruption {
             length,
             priority: if calls_staff { Priority::Medium } else { Priority::Low },
             has_reconnected: is_over || *connected > before,

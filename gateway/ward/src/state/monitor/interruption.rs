@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use alarms::{Condition, Finding, Priority};
+use alarms::{Alarm, Condition, Finding};
 use protocol::{id::DeviceId, time::Now};
 
 use super::Monitor;
@@ -17,20 +17,23 @@ const MAX_LOW_PRIORITY: Duration = Duration::from_mins(15);
 impl Monitor {
     /// Counts the MQTT devices in use. `active` lists those with an active key, and whether each has ever sent.
     pub(crate) fn count_mqtt_devices(&self, devices: &Devices, active: &[(DeviceId, bool)]) -> DeviceCounts {
-        let mut counts = DeviceCounts { spot: 0, other: 0 };
+        let mut counts = DeviceCounts { has_spot: self.low_mqtt_interruption().is_some(), other: 0 };
         for &(device, has_sent) in active {
             match devices.wearer(device) {
-                Some(patient) if !self.is_continuous(patient, device) => counts.spot += 1,
+                Some(patient) if !self.is_continuous(patient, device) => counts.has_spot = true,
                 _ => counts.other += usize::from(has_sent),
             }
         }
         counts
     }
 
+    fn low_mqtt_interruption(&self) -> Option<&Alarm> {
+        self.alarms.get(None, Condition::MqttInterrupted).filter(|alarm| !alarm.is_called())
+    }
+
     /// The alarm's age, if it has stayed at low priority for too long.
     pub(crate) fn overdue_mqtt_interruption(&self, now: Now) -> Option<Duration> {
-        let alarm = self.alarms.get(None, Condition::MqttInterrupted).filter(|alarm| !alarm.is_called())?;
-        Some(alarm.began.elapsed(now.mono)).filter(|age| *age >= MAX_LOW_PRIORITY)
+        Some(self.low_mqtt_interruption()?.began.elapsed(now.mono)).filter(|age| *age >= MAX_LOW_PRIORITY)
     }
 
     /// Raises the alarm, and keeps it open until staff accept it after the reconnection. Only then can they see what is
@@ -46,9 +49,6 @@ impl Monitor {
         if let Some(interruption) = interruption {
             let found = Finding { since: Some(interruption.length), ..Finding::of(interruption.priority) };
             self.alarms.find(None, Condition::MqttInterrupted, Some(found), now);
-        } else if self.overdue_mqtt_interruption(now).is_some() {
-            // The last spot-check device is no longer in use, but its reading may still be missing.
-            self.alarms.find(None, Condition::MqttInterrupted, Some(Finding::of(Priority::Medium)), now);
         }
     }
 }
