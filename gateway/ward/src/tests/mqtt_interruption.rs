@@ -4,7 +4,7 @@ use ::alarms::{Alarm, Condition, Priority};
 use ::hospital::{Bed, Key, Vitals};
 use gateway_model::view::Downtime;
 
-use super::{hospital::send, *};
+use super::{hospital::send, people::id, *};
 use crate::{
     Health,
     fixtures::{Clinic, by},
@@ -261,7 +261,7 @@ async fn shorter_interruption_calls_staff_if_the_monitors_could_fill_a_default_q
 }
 
 #[tokio::test]
-async fn revoking_the_last_spot_devices_key_lets_the_alarm_end() {
+async fn revoking_every_key_lets_the_alarm_end() {
     let scene = Scene::new(CUFF).await;
     scene.set_connected(false);
     scene.accept(&scene.alarm_after(60).unwrap());
@@ -288,6 +288,37 @@ async fn removing_the_last_spot_device_does_not_delay_or_prevent_the_call() {
         assert_eq!(call, Some((Priority::Medium, None)), "{is_accepted}, {is_queue_lost}");
         scene.accept(&alarm.unwrap());
         assert!(scene.alarm_after(1).is_none());
+    }
+}
+
+#[tokio::test]
+async fn discharging_the_last_spot_devices_patient_does_not_prevent_any_call() {
+    for (has_earlier_call, accepted_after) in [(false, 5), (false, 90), (true, 5)] {
+        let scene = Scene::new(CUFF).await;
+        let ward = &scene.clinic.ward;
+        if has_earlier_call {
+            ward.report_health(Health::report_possible_loss);
+            assert_eq!(scene.priority_after(5), Some(Priority::Medium));
+        }
+        scene.set_connected(false);
+        let first = scene.alarm_after(accepted_after).unwrap();
+        ward.admissions().discharge(&id("cuff"), &by()).await.unwrap();
+        scene.accept(&first);
+        let expect_call_after = |seconds| {
+            let alarm = scene.alarm_after(seconds);
+            let call = alarm.as_ref().map(|alarm| (alarm.priority, alarm.call.owner()));
+            assert_eq!(call, Some((Priority::Medium, None)), "{has_earlier_call}, {accepted_after}");
+            scene.accept(&alarm.unwrap());
+        };
+        if accepted_after < 60 {
+            expect_call_after(60 - accepted_after);
+        }
+        assert!(scene.alarm_after(60).is_some_and(|alarm| alarm.was_accepted()));
+        scene.set_connected(true);
+        expect_call_after(1);
+        assert!(scene.alarm_after(1).is_none());
+        scene.set_connected(false);
+        assert!(scene.alarm_after(60).is_none());
     }
 }
 

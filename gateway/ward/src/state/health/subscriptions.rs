@@ -30,8 +30,7 @@ pub(super) struct Subscriptions {
 /// A summary of the MQTT devices with an active key.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct DeviceCounts {
-    /// Whether a patient has a device whose silence raises no alarm. A removed device counts while the alarm is at low
-    /// priority, because its reading may still be missing.
+    /// Whether a patient has a device whose silence raises no alarm, or an open alarm must keep its calls.
     pub(crate) has_spot: bool,
     /// The other devices that have ever sent a message.
     pub(crate) other: usize,
@@ -74,7 +73,7 @@ impl Health {
         self.subscriptions.is_loss_possible = true;
     }
 
-    /// Returns the current interruption, if a patient has a spot-check device. A gateway that stalls between two checks,
+    /// Returns the current interruption, if it may have lost a spot check. A gateway that stalls between two checks,
     /// or that has no subscription, also counts as interrupted.
     pub(crate) fn check_subscriptions(
         &mut self,

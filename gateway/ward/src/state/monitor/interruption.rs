@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use alarms::{Alarm, Condition, Finding};
+use alarms::{Condition, Finding};
 use protocol::{id::DeviceId, time::Now};
 
 use super::Monitor;
@@ -17,7 +17,11 @@ const MAX_LOW_PRIORITY: Duration = Duration::from_mins(15);
 impl Monitor {
     /// Counts the MQTT devices in use. `active` lists those with an active key, and whether each has ever sent.
     pub(crate) fn count_mqtt_devices(&self, devices: &Devices, active: &[(DeviceId, bool)]) -> DeviceCounts {
-        let mut counts = DeviceCounts { has_spot: self.low_mqtt_interruption().is_some(), other: 0 };
+        // A removed device's reading may still be missing, so an open alarm keeps its calls. After the first call, revoking
+        // every key lets staff end the alarm for a broker that will never return.
+        let open = self.alarms.get(None, Condition::MqttInterrupted);
+        let has_spot = open.is_some_and(|alarm| !alarm.is_called() || !active.is_empty());
+        let mut counts = DeviceCounts { has_spot, other: 0 };
         for &(device, has_sent) in active {
             match devices.wearer(device) {
                 Some(patient) if !self.is_continuous(patient, device) => counts.has_spot = true,
@@ -27,13 +31,10 @@ impl Monitor {
         counts
     }
 
-    fn low_mqtt_interruption(&self) -> Option<&Alarm> {
-        self.alarms.get(None, Condition::MqttInterrupted).filter(|alarm| !alarm.is_called())
-    }
-
     /// The alarm's age, if it has stayed at low priority for too long.
     pub(crate) fn overdue_mqtt_interruption(&self, now: Now) -> Option<Duration> {
-        Some(self.low_mqtt_interruption()?.began.elapsed(now.mono)).filter(|age| *age >= MAX_LOW_PRIORITY)
+        let alarm = self.alarms.get(None, Condition::MqttInterrupted).filter(|alarm| !alarm.is_called())?;
+        Some(alarm.began.elapsed(now.mono)).filter(|age| *age >= MAX_LOW_PRIORITY)
     }
 
     /// Raises the alarm, and keeps it open until staff accept it after the reconnection. Only then can they see what is
