@@ -74,6 +74,16 @@ impl ReadTx<'_> {
         self.all("SELECT * FROM hospital_devices_with_keys", [], device)
     }
 
+    /// Returns when an MQTT monitor was last taken out of use, by ending its assignment or revoking its key.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub fn last_hospital_removal(&self) -> Result<Option<UnixMillis>> {
+        let sql = "SELECT max(coalesce(min(ended_at, revoked), ended_at, revoked)) AS removed FROM hospital_devices
+                   JOIN bindings ON doctor = ?1 AND kind = 'wearable' AND client = device AND state IN ('active', 'revoked')";
+        Ok(self.first(sql, [Text(self.doctor)], |row| optional_time(row, "removed"))?.flatten())
+    }
+
     /// # Errors
     /// If the store fails.
     pub fn hospital_device(&self, name: &WearableName) -> Result<Option<HospitalDevice>> {

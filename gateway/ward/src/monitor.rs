@@ -120,7 +120,11 @@ impl MonitoringService<'_> {
             })
         });
         let stored = read.await?;
-        self.ward.state().restore(stored, self.ward.now());
+        let last_removal = self.ward.store.read(|view| view.last_hospital_removal()).await?;
+        let mqtt_devices = self.ward.mqtt().hospital().active_devices();
+        let (now, mut state) = (self.ward.now(), self.ward.state());
+        state.restore(stored, now);
+        state.resume_mqtt_interruption(&mqtt_devices, last_removal, now);
         Ok(())
     }
 

@@ -19,6 +19,8 @@ pub(crate) mod sessions;
 pub(crate) mod trials;
 pub(crate) mod uploads;
 
+use std::time::Duration;
+
 use alarms::{Change, Condition, Step};
 use gateway_model::{
     actor::Actor,
@@ -56,6 +58,9 @@ use self::{
     uploads::Uploads,
 };
 use crate::state::{monitor::StoredAlarms, sessions::Revoked};
+
+/// How long an MQTT connection may have been failing undetected when the gateway stopped: twice the keep-alive period.
+const MAX_UNDETECTED: Duration = Duration::from_secs(60);
 
 /// A map for ids that are looked up with every sample. Its seed is fixed, so that simulations repeat. Only admitted patients
 /// and authorised sources become keys.
@@ -113,14 +118,22 @@ impl State {
     }
 
     /// Counts the downtime before this start as an interruption of the MQTT subscriptions. It continues that of an open
-    /// alarm that has called staff, or whose age is unknown.
-    fn resume_mqtt_interruption(&mut self, now: Now) {
+    /// alarm that has called staff, or whose age is unknown. `last_removal` is when an MQTT device was last taken out of use.
+    pub(crate) fn resume_mqtt_interruption(
+        &mut self,
+        active_devices: &[(DeviceId, bool)],
+        last_removal: Option<UnixMillis>,
+        now: Now,
+    ) {
         let open = self.monitor.alarms().get(None, Condition::MqttInterrupted);
         let open = open.filter(|alarm| alarm.is_called() || alarm.began.wall > now.wall);
         let Some(began) = open.map(|alarm| alarm.began.wall).or_else(|| self.liveness.last_downtime()) else {
             return;
         };
-        self.health.resume_interruption(now.wall.since(began), now.mono);
+        // The kind of a removed device is not stored, so it counts as a spot device.
+        let had_spot = last_removal.is_some_and(|removed| began.since(removed) <= MAX_UNDETECTED)
+            || self.monitor.count_mqtt_devices(&self.devices, active_devices).has_spot;
+        self.health.resume_interruption(now.wall.since(began), had_spot, now.mono);
         // The length is unknown if the clock went back.
         if open.is_some() || began > now.wall {
             self.health.report_possible_loss();
@@ -131,8 +144,8 @@ impl State {
         if let Some(age) = self.monitor.overdue_mqtt_interruption(now) {
             self.health.report_subscription_outage(age);
         }
-        let count = || self.monitor.count_mqtt_devices(&self.devices, active_devices);
-        let interruption = self.health.check_subscriptions(count, now.mono);
+        let devices = self.monitor.count_mqtt_devices(&self.devices, active_devices);
+        let interruption = self.health.check_subscriptions(devices, now.mono);
         self.monitor.check_mqtt_interruption(interruption, now);
     }
 
@@ -215,7 +228,6 @@ impl State {
     pub(crate) fn restore(&mut self, stored: StoredAlarms, now: Now) {
         let (monitor, cx) = self.split();
         monitor.restore(cx, stored, now);
-        self.resume_mqtt_interruption(now);
         for alarm in self.monitor.alarms().iter().filter(|alarm| alarm.is_ongoing()) {
             let Some(patient) = &alarm.patient else { continue };
             match alarm.condition {

@@ -14,15 +14,23 @@ use crate::{
 const CUFF: (&str, [Option<f64>; 4]) = ("cuff", [None, None, Some(120.0), Some(80.0)]);
 const LISTED_SPOT_DEVICE: (&str, [Option<f64>; 4]) = ("spot", [Some(72.0), Some(97.0), None, None]);
 const MONITOR: (&str, [Option<f64>; 4]) = ("monitor", LISTED_SPOT_DEVICE.1);
+const REMOVALS: [Removal; 2] = [Removal::Discharge, Removal::Revocation];
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Removal {
+    Discharge,
+    Revocation,
+}
 
 /// A ward with a connected subscription, whose device has sent one reading.
 struct Scene {
     clinic: Clinic,
+    name: &'static str,
     device: (Bed, Key),
 }
 
 impl Scene {
-    async fn new((name, values): (&str, [Option<f64>; 4])) -> Self {
+    async fn new((name, values): (&'static str, [Option<f64>; 4])) -> Self {
         let (clinic, bed) = (Clinic::new().await, Bed::new("h", "w", name).unwrap());
         let keys = clinic
             .ward
@@ -30,7 +38,7 @@ impl Scene {
             .change_keys(&[bed.device.to_string()], KeyChange::Provision, &by())
             .await
             .unwrap();
-        let scene = Self { clinic, device: (bed.clone(), keys[&bed.device].key.clone()) };
+        let scene = Self { clinic, name, device: (bed.clone(), keys[&bed.device].key.clone()) };
         scene.subscribe();
         scene.set_connected(true);
         scene.send(values, 0).await;
@@ -83,6 +91,15 @@ impl Scene {
         self.alarm_after(seconds).map(|alarm| alarm.priority)
     }
 
+    async fn remove_device(&self, removal: Removal) {
+        let (ward, bed) = (&self.clinic.ward, &self.device.0);
+        if removal == Removal::Revocation {
+            ward.mqtt().change_keys(&[bed.device.to_string()], KeyChange::Revoke, &by()).await.unwrap();
+        } else {
+            ward.admissions().discharge(&id(self.name), &by()).await.unwrap();
+        }
+    }
+
     fn accept(&self, alarm: &Alarm) {
         let ward = &self.clinic.ward;
         ward.with_alarms(|state, now| state.monitor.alarms_mut().take(alarm.number, "nurse", now)).unwrap();
@@ -123,7 +140,7 @@ async fn unaccepted_brief_interruption_calls_staff_after_15_minutes() {
         let number = scene.alarm_after(1).unwrap().number;
         scene.set_connected(true);
         if is_device_removed {
-            scene.clinic.ward.mqtt().change_keys(&["h_cuff".into()], KeyChange::Revoke, &by()).await.unwrap();
+            scene.remove_device(Removal::Revocation).await;
         }
         assert_eq!(scene.priority_after(898), Some(Priority::Low));
         let alarm = scene.alarm_after(1).unwrap();
@@ -265,8 +282,9 @@ async fn revoking_every_key_lets_the_alarm_end() {
     let scene = Scene::new(CUFF).await;
     scene.set_connected(false);
     scene.accept(&scene.alarm_after(60).unwrap());
-    scene.clinic.ward.mqtt().change_keys(&["h_cuff".into()], KeyChange::Revoke, &by()).await.unwrap();
+    scene.remove_device(Removal::Revocation).await;
     assert!(scene.alarm_after(1).is_none());
+    assert!(scene.alarm_after(120).is_none());
 }
 
 #[tokio::test]
@@ -278,7 +296,7 @@ async fn removing_the_last_spot_device_does_not_delay_or_prevent_the_call() {
         if is_accepted {
             scene.accept(&low);
         }
-        scene.clinic.ward.mqtt().change_keys(&["h_cuff".into()], KeyChange::Revoke, &by()).await.unwrap();
+        scene.remove_device(Removal::Revocation).await;
         if is_queue_lost {
             scene.clinic.ward.report_health(Health::report_possible_loss);
             scene.set_connected(true);
@@ -320,6 +338,74 @@ async fn discharging_the_last_spot_devices_patient_does_not_prevent_any_call() {
         scene.set_connected(false);
         assert!(scene.alarm_after(60).is_none());
     }
+}
+
+#[tokio::test]
+async fn late_detection_counts_a_spot_device_that_was_removed_during_the_interruption() {
+    for (device, removed_ago, is_expected) in
+        [(CUFF, 1, true), (CUFF, 30, true), (CUFF, 32, false), (MONITOR, 1, false)]
+    {
+        for removal in REMOVALS {
+            let scene = Scene::new(device).await;
+            scene.remove_device(removal).await;
+            assert!(scene.alarm_after(removed_ago).is_none());
+            scene
+                .clinic
+                .ward
+                .report_health(|health| health.report_subscription_outage(Duration::from_secs(30)));
+            scene.set_connected(false);
+            let expected = is_expected.then_some(Priority::Medium);
+            assert_eq!(scene.priority_after(30), expected, "{}, {removed_ago} s, {removal:?}", device.0);
+        }
+    }
+}
+
+#[tokio::test]
+async fn downtime_or_stall_counts_a_spot_device_that_was_removed_before_the_next_check() {
+    for (is_restart, removal) in REMOVALS.into_iter().flat_map(|removal| [(false, removal), (true, removal)])
+    {
+        let mut scene = Scene::new(CUFF).await;
+        if is_restart {
+            scene.restart_after(120).await;
+        } else {
+            scene.clinic.wait_without_disk(120);
+        }
+        scene.remove_device(removal).await;
+        assert_eq!(scene.priority_after(1), Some(Priority::Medium), "{is_restart}, {removal:?}");
+    }
+}
+
+#[tokio::test]
+async fn restart_counts_a_device_that_was_removed_before_a_failure_could_be_detected() {
+    for (removed_ago, expected) in [(30, Some(Priority::Medium)), (61, None)] {
+        for removal in REMOVALS {
+            let mut scene = Scene::new(CUFF).await;
+            scene.remove_device(removal).await;
+            assert!(scene.alarm_after(removed_ago).is_none());
+            scene.restart_after(120).await;
+            assert_eq!(scene.priority_after(1), expected, "{removed_ago} s, {removal:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn restart_ignores_a_recent_discharge_if_the_key_was_revoked_long_before() {
+    let mut scene = Scene::new(CUFF).await;
+    scene.remove_device(Removal::Revocation).await;
+    assert!(scene.alarm_after(120).is_none());
+    scene.remove_device(Removal::Discharge).await;
+    scene.restart_after(120).await;
+    assert!(scene.alarm_after(1).is_none());
+}
+
+#[tokio::test]
+async fn alarm_for_a_revoked_device_ends_without_the_broker_once_staff_accept_its_call() {
+    let mut scene = Scene::new(CUFF).await;
+    scene.remove_device(Removal::Revocation).await;
+    scene.restart_after(5).await;
+    scene.set_connected(false);
+    scene.accept(&scene.alarm_after(60).filter(Alarm::is_called).unwrap());
+    assert!(scene.alarm_after(120).is_none());
 }
 
 #[tokio::test]

@@ -25,13 +25,19 @@ pub(super) struct Subscriptions {
     outage: Duration,
     /// Whether the current interruption must call staff regardless of its length.
     is_loss_possible: bool,
+    /// Whether a spot device was in use at the last check.
+    had_spot: bool,
+    /// The check that found the last spot device removed, or sending continuously.
+    spot_removed: Option<Monotonic>,
 }
 
 /// A summary of the MQTT devices with an active key.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct DeviceCounts {
-    /// Whether a patient has a device whose silence raises no alarm, or an open alarm must keep its calls.
+    /// Whether a patient has a device whose silence raises no alarm.
     pub(crate) has_spot: bool,
+    /// If the alarm is open, whether it must keep its calls without such a device.
+    pub(crate) keeps_alarm: Option<bool>,
     /// The other devices that have ever sent a message.
     pub(crate) other: usize,
 }
@@ -59,7 +65,8 @@ impl Health {
     }
 
     /// Continues an interruption that began `length` ago, before this start.
-    pub(crate) const fn resume_interruption(&mut self, length: Duration, now: Monotonic) {
+    pub(crate) const fn resume_interruption(&mut self, length: Duration, had_spot: bool, now: Monotonic) {
+        self.subscriptions.had_spot = had_spot;
         (self.subscriptions.outage, self.subscriptions.last_check) = (length, Some(now));
     }
 
@@ -77,11 +84,21 @@ impl Health {
     /// or that has no subscription, also counts as interrupted.
     pub(crate) fn check_subscriptions(
         &mut self,
-        count: impl FnOnce() -> DeviceCounts,
+        devices: DeviceCounts,
         now: Monotonic,
     ) -> Option<Interruption> {
-        let Subscriptions { intervals, last_check, connected, outage, is_loss_possible } =
-            &mut self.subscriptions;
+        let Subscriptions {
+            intervals,
+            last_check,
+            connected,
+            outage,
+            is_loss_possible,
+            had_spot,
+            spot_removed,
+        } = &mut self.subscriptions;
+        if mem::replace(had_spot, devices.has_spot) && !devices.has_spot {
+            *spot_removed = Some(now);
+        }
         let elapsed = now.since(last_check.replace(now).unwrap_or(now));
         let is_connected =
             |index: &&usize| matches!(self.brokers.get(**index), Some(Some(status)) if status.connected);
@@ -90,14 +107,17 @@ impl Health {
         if is_over && elapsed < STALL && outage.is_zero() && !*is_loss_possible {
             return None;
         }
-        let (devices, length) = (count(), *outage + elapsed);
+        let length = *outage + elapsed;
+        // An interruption can be detected late, after staff have removed a device that sent during it.
+        let was_spot_removed = spot_removed.is_some_and(|removed| now.since(removed) < length);
+        let is_at_risk = devices.has_spot || devices.keeps_alarm.unwrap_or(was_spot_removed);
         let to_fill =
             intervals.values().min().and_then(|interval| time_to_fill_queue(*interval, devices.other));
         let is_long = length >= MAX_TOLERATED || to_fill.is_some_and(|to_fill| length >= to_fill);
         let calls_staff = is_long || *is_loss_possible;
         (*outage, *is_loss_possible) =
-            if is_over || !devices.has_spot { Default::default() } else { (length, calls_staff) };
-        devices.has_spot.then_some(Interruption {
+            if is_over || !is_at_risk { Default::default() } else { (length, calls_staff) };
+        is_at_risk.then_some(Interruption {
             length,
             priority: if calls_staff { Priority::Medium } else { Priority::Low },
             has_reconnected: is_over || *connected > before,

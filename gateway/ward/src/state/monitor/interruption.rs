@@ -20,8 +20,8 @@ impl Monitor {
         // A removed device's reading may still be missing, so an open alarm keeps its calls. After the first call, revoking
         // every key lets staff end the alarm for a broker that will never return.
         let open = self.alarms.get(None, Condition::MqttInterrupted);
-        let has_spot = open.is_some_and(|alarm| !alarm.is_called() || !active.is_empty());
-        let mut counts = DeviceCounts { has_spot, other: 0 };
+        let keeps_alarm = open.map(|alarm| !alarm.is_called() || !active.is_empty());
+        let mut counts = DeviceCounts { has_spot: false, keeps_alarm, other: 0 };
         for &(device, has_sent) in active {
             match devices.wearer(device) {
                 Some(patient) if !self.is_continuous(patient, device) => counts.has_spot = true,
