@@ -79,8 +79,9 @@ impl ReadTx<'_> {
     /// # Errors
     /// If the store fails.
     pub fn last_hospital_removal(&self) -> Result<Option<UnixMillis>> {
-        let sql = "SELECT max(coalesce(min(ended_at, revoked), ended_at, revoked)) AS removed FROM hospital_devices
-                   JOIN bindings ON doctor = ?1 AND kind = 'wearable' AND client = device AND state IN ('active', 'revoked')";
+        let sql = "SELECT max(coalesce(min(ended_at, revoked), ended_at, revoked)) AS removed
+                   FROM hospital_devices CROSS JOIN bindings ON doctor = ?1 AND kind = 'wearable' AND client = device
+                   WHERE state IN ('active', 'revoked')";
         Ok(self.first(sql, [Text(self.doctor)], |row| optional_time(row, "removed"))?.flatten())
     }
 
